@@ -23,10 +23,8 @@ INSTALL := install -D -m 644
 
 DOCDIR   = $(DESTDIR)$(PREFIX)/share/doc/mars
 # The manual, and the sources to which it links. They keep their paths, so that the links work.
-MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*.png docs/*.svg \
-           $(shell find cluster/internal -name DESIGN.md) docs/internals/design/badblocks.md docs/internals/design/logtail.md \
-           docs/internals/design/status.md docs/internals/design/snapshot.md cluster/admin/doc.go cluster/admin/example_test.go \
-           cluster/internal/cli/adm/differences.md
+MANUAL   = README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md docs/*/*/*.md docs/*.png docs/*.svg \
+           cluster/admin/doc.go cluster/admin/example_test.go
 
 install-doc: ## the manual and its examples
 	$(INSTALL) LICENSE $(DOCDIR)/copyright

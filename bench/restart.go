@@ -110,7 +110,7 @@ func restartOnce(ctx context.Context, dir string, size int64) (gbs float64, err 
 	cfg.Disk = disk
 	cfg.Chain = chain
 	cfg.Size = size
-	cfg.Journal = noCheckpointer{}
+	cfg.Positions = noCheckpointer{}
 	cfg.Log = slog.New(slog.DiscardHandler)
 	cfg.WritebackAge, cfg.WritebackBytes = time.Hour, 1<<40 // no writeback during the measurement
 	cfg.CloseTimeout = time.Millisecond

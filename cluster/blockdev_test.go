@@ -414,10 +414,10 @@ func TestUnwrittenAtHandover(t *testing.T) {
 }
 
 // While its log is stuck, a primary with block devices lets clients wait as long as the kernel waits for the next marsd: a
-// file system would stop at an I/O error. Without block devices they wait for twice DiskPatience.
+// file system would stop at an I/O error. Without block devices they wait for twice DiskGracePeriod.
 func TestBlockDeviceTimeouts(t *testing.T) {
 	t.Parallel()
-	n := &Node{cfg: Config{Node: "a", DiskPatience: 20 * time.Second, Emergency: true}}
+	n := &Node{cfg: Config{Node: "a", DiskGracePeriod: 20 * time.Second, Emergency: true}}
 	if got := n.workerConfig().BypassTimeout(); got != 40*time.Second {
 		t.Errorf("without block devices the patience is %v, want 40s", got)
 	}
@@ -465,7 +465,7 @@ func TestBlockDeviceIsStuck(t *testing.T) {
 func TestRetryWhileProgress(t *testing.T) {
 	const turns = 4
 	for _, closing := range []bool{false, true} {
-		w := &replica.Local{DiskGracePeriod: 5 * time.Millisecond}
+		w := &replica.Replica{DiskGracePeriod: 5 * time.Millisecond}
 		want := turns + 1 // the last try makes no progress
 		if closing {
 			w.Closing.Store(true)

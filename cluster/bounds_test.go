@@ -28,7 +28,7 @@ func TestDocumentedBounds(t *testing.T) {
 		"failoverLinksDelay": worker.FailoverLinksDelay,
 		"nudgeTimeout":       peers.NudgeTimeout, "lastReportTimeout": fetch.LastReportTimeout, "mergeProbeTimeout": peers.ProbeTimeout,
 		"offerDeadline": resync.OfferDeadline, "maxHoldoff": worker.MaxHoldoff,
-		"feedDrainTimeout": peers.DrainTimeout, "gossipLeaveTimeout": peers.LeaveTimeout, "leavePatience": export.LeavePatience, "exportPatience": export.Patience,
+		"feedDrainTimeout": peers.DrainTimeout, "gossipLeaveTimeout": peers.LeaveTimeout, "export.LeaveTimeout": export.LeaveTimeout, "export.CloseTimeout": export.CloseTimeout,
 		"shutdownTimeout": worker.StopTimeout, "RejoinInterval": peers.RejoinRetries * c.RetryMax,
 	})
 	for name, d := range known {

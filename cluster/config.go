@@ -27,8 +27,8 @@ import (
 	"mars/transport"
 )
 
-// DefaultPort is the gossip port; data is on the next one.
-const DefaultPort = transport.DefaultPort
+// defaultPort is the gossip port; data is on the next one.
+const defaultPort = transport.DefaultPort
 
 // Config is the configuration of a Node. Begin with DefaultConfig, because many fields have no valid zero value.
 type Config struct {
@@ -99,9 +99,9 @@ type Config struct {
 	PageCache     int64         // bytes of the page cache that writes to all logs and disks may fill; 0: no limit
 	VerifyRate    int64         // bytes per second that scrubs read from all disks together, and repair; 0: no limit
 	IndexMemory   int64         // bytes for the index of dirty data, per resource; writers wait beyond it
-	// DiskPatience is how long a role change waits for a disk that completes no writes, and how long a stopping marsd
+	// DiskGracePeriod is how long a role change waits for a disk that completes no writes, and how long a stopping marsd
 	// waits for a slow one. They go on without it: the log has everything.
-	DiskPatience time.Duration
+	DiskGracePeriod time.Duration
 	// DiskDeadline is how long a disk may give no answer until it counts as failed; 0: the default.
 	DiskDeadline time.Duration
 
@@ -179,33 +179,33 @@ const defaultPublish = 100 * time.Millisecond
 func DefaultConfig(root, node string) Config {
 	return Config{
 		Root: root, Node: node,
-		Bind:          net.JoinHostPort("0.0.0.0", strconv.Itoa(DefaultPort)),
-		SecretFile:    "/etc/mars/secret",
-		NBDDir:        "/run/mars",
-		LogFormat:     LogNative,
-		LogRotateSize: plan.DefaultRotateSize,
-		MaxLinks:      defaultMaxLinks,
-		Gossip:        true,
-		Reserves:      space.DefaultReserves(),
-		Emergency:     true,
-		Throttle:      device.Throttle{EndPercent: 90, RateKB: 10000}, // the values of the original; without a StartPercent it is off
-		SpaceInterval: 100 * time.Millisecond,
-		EmergencyHold: 10 * time.Second,
-		Heartbeat:     time.Second,
-		AliveWindow:   30 * time.Second, // the original's alive_window
-		Publish:       defaultPublish,
-		Scan:          time.Second,
-		AntiEntropy:   time.Minute,
-		RetryMin:      200 * time.Millisecond,
-		RetryMax:      5 * time.Second,
-		FirstContact:  5 * time.Second,
-		SyncInterval:  10 * time.Millisecond,
-		WritebackAge:  2 * time.Second,
-		PageCache:     512 << 20,
-		VerifyRate:    100 << 20,
-		IndexMemory:   128 << 20,
-		DiskPatience:  20 * time.Second,
-		DiskDeadline:  device.DefaultEngineConfig().DiskDeadline,
+		Bind:            net.JoinHostPort("0.0.0.0", strconv.Itoa(defaultPort)),
+		SecretFile:      "/etc/mars/secret",
+		NBDDir:          "/run/mars",
+		LogFormat:       LogNative,
+		LogRotateSize:   plan.DefaultRotateSize,
+		MaxLinks:        defaultMaxLinks,
+		Gossip:          true,
+		Reserves:        space.DefaultReserves(),
+		Emergency:       true,
+		Throttle:        device.Throttle{EndPercent: 90, RateKB: 10000}, // the values of the original; without a StartPercent it is off
+		SpaceInterval:   100 * time.Millisecond,
+		EmergencyHold:   10 * time.Second,
+		Heartbeat:       time.Second,
+		AliveWindow:     30 * time.Second, // the original's alive_window
+		Publish:         defaultPublish,
+		Scan:            time.Second,
+		AntiEntropy:     time.Minute,
+		RetryMin:        200 * time.Millisecond,
+		RetryMax:        5 * time.Second,
+		FirstContact:    5 * time.Second,
+		SyncInterval:    10 * time.Millisecond,
+		WritebackAge:    2 * time.Second,
+		PageCache:       512 << 20,
+		VerifyRate:      100 << 20,
+		IndexMemory:     128 << 20,
+		DiskGracePeriod: 20 * time.Second,
+		DiskDeadline:    device.DefaultEngineConfig().DiskDeadline,
 
 		NBDDeadTimeout: kernel.DefaultConfig().DeadConn,
 		NotifyDelay:    conf.DefaultNotifyDelay,

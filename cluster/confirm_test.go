@@ -132,7 +132,7 @@ func testStopWhileFlushWaits(t *testing.T) {
 	a.awaitLink("resource-r0/actual-a/sync-waiting", "1")
 	began := time.Now()
 	a.stop()
-	if took := time.Since(began); took > 2*export.LeavePatience {
+	if took := time.Since(began); took > 2*export.LeaveTimeout {
 		t.Errorf("the stop took %v", took)
 	}
 	if err := <-f; err == nil {

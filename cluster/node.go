@@ -241,7 +241,7 @@ func (n *Node) Abandon() { n.abandoned.Store(true) }
 
 // AwaitRecovery waits until Ready is closed and each resource has attached its disk and read its logs, and a primary
 // that need not wait for other members serves its device. It does not wait for a resource that has failed, or has made
-// no progress for Config.DiskPatience. It returns the cause of ctx if that ends before.
+// no progress for Config.DiskGracePeriod. It returns the cause of ctx if that ends before.
 func (n *Node) AwaitRecovery(ctx context.Context) error {
 	if err := wait.For(ctx, n.workersRun); err != nil {
 		return err

@@ -21,7 +21,7 @@ func (n *Node) workerConfig() worker.Config {
 		Heartbeat: c.Heartbeat, AliveWindow: c.AliveWindow, Publish: c.Publish, Scan: c.Scan,
 		RetryMin: c.RetryMin, RetryMax: c.RetryMax, FirstContact: c.FirstContact, StartAloneAfter: c.StartAloneAfter,
 		SyncInterval: c.SyncInterval, EmergencyHold: c.EmergencyHold, WritebackAge: c.WritebackAge,
-		DiskPatience: c.DiskPatience, DiskDeadline: c.DiskDeadline, NBDDeadTimeout: c.NBDDeadTimeout,
+		DiskGracePeriod: c.DiskGracePeriod, DiskDeadline: c.DiskDeadline, NBDDeadTimeout: c.NBDDeadTimeout,
 		BatchProgress: c.Publish == defaultPublish,
 		Durability:    c.Durability, KernelLogs: c.LogFormat == LogKernel, IndexMemory: c.IndexMemory, SyncSizes: c.SyncSizes,
 		Reserves: c.Reserves, Emergency: c.Emergency, Throttle: c.Throttle,
@@ -47,7 +47,7 @@ func (n workerNode) Links() *symlinktree.Snapshot { return n.links() }
 func (n workerNode) Abandoned() bool              { return n.abandoned.Load() }
 func (n workerNode) PublishFormerResources()      { n.status.PublishFormerResources() }
 
-// rootConfig returns what package rootwatch gets of this node.
+// rootConfig returns what the watch on the root directory gets of this node.
 func (n *Node) rootConfig() daemon.RootWatchConfig {
 	c := &n.cfg
 	return daemon.RootWatchConfig{
@@ -56,7 +56,7 @@ func (n *Node) rootConfig() daemon.RootWatchConfig {
 	}
 }
 
-// statusConfig returns what package nodestatus gets of this node.
+// statusConfig returns what the publisher of the status gets of this node.
 func (n *Node) statusConfig() daemon.StatusPublisherConfig {
 	c := &n.cfg
 	return daemon.StatusPublisherConfig{
@@ -69,7 +69,7 @@ func (n *Node) statusConfig() daemon.StatusPublisherConfig {
 	}
 }
 
-// spaceConfig returns what package freespace gets of this node.
+// spaceConfig returns what the monitor of the free space gets of this node.
 func (n *Node) spaceConfig() daemon.SpaceMonitorConfig {
 	c := &n.cfg
 	return daemon.SpaceMonitorConfig{
@@ -114,7 +114,7 @@ func (n *Node) peersConfig() peers.Config {
 	}
 }
 
-// mergeConfig returns what package merge gets of this node.
+// mergeConfig returns what the merger gets of this node.
 func (n *Node) mergeConfig() peers.MergerConfig {
 	return peers.MergerConfig{
 		Node: n.cfg.Node, Root: n.cfg.Root, FS: n.cfg.FS, Log: n.log, Tree: n.tree, Ages: n.linkAges, AliveWindow: n.cfg.AliveWindow,

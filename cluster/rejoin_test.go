@@ -331,7 +331,7 @@ func TestDeposedLeftoverDevice(t *testing.T) {
 	t.Parallel()
 	k := newFakeKernel(t)
 	x := newVotingTrio(t, func(n *testNode) {
-		n.cfg.DiskPatience = time.Minute
+		n.cfg.DiskGracePeriod = time.Minute
 		if n.name == "a" {
 			n.cfg.BlockDevices = k.devicesOf(n)
 		}

@@ -201,6 +201,6 @@ var resyncFailoverMutants = mutants.Group{
 	Run: "TestResyncKeepsBitmapWithNewPrimary/lost",
 	Mutants: []mutants.Mutant{
 		{Name: "copied blocks outlast a failover",
-			In: "resync.Syncer.prepare", Old: "s.own.cursor.Set(usable)", New: "s.own.cursor.Set(max(usable, s.r.Intent().Synced))"},
+			In: "resync.Syncer.prepare", Old: "s.own.cursor.Set(usable)", New: "s.own.cursor.Set(max(usable, s.r.MemberState().Synced))"},
 	},
 }

@@ -265,7 +265,7 @@ func TestEmergencyShownUntilLogged(t *testing.T) {
 			a.awaitLink(d0+"actual-a/has-emergency", "1")
 			bad.free.Store(64 * mib)
 			a.awaitLink("actual-a/emergency", "0")
-			time.Sleep(500 * time.Millisecond) // longer than EmergencyHold, shorter than DiskPatience
+			time.Sleep(500 * time.Millisecond) // longer than EmergencyHold, shorter than DiskGracePeriod
 			if v := a.get(d0 + "actual-a/has-emergency"); v != "1" {
 				t.Errorf("has-emergency is %s during the transition", v)
 			}

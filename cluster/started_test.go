@@ -24,7 +24,7 @@ func testAwaitRecovery(t *testing.T) {
 	a.cfg.FS = broken
 	a.start()
 	began := time.Now()
-	if err := a.node.AwaitRecovery(t.Context()); err != nil || time.Since(began) < a.cfg.DiskPatience {
-		t.Errorf("with a disk that hangs: %v after %v, want to wait for %v", err, time.Since(began), a.cfg.DiskPatience)
+	if err := a.node.AwaitRecovery(t.Context()); err != nil || time.Since(began) < a.cfg.DiskGracePeriod {
+		t.Errorf("with a disk that hangs: %v after %v, want to wait for %v", err, time.Since(began), a.cfg.DiskGracePeriod)
 	}
 }

@@ -82,7 +82,7 @@ func (x *absence) returnBySync() {
 	x.b.open()
 	must(t, x.b.e.SetReplay(t.Context(), true))
 	src := lossSource{&lineSource{engineSource: &engineSource{e: x.a.e}}}
-	_, err = x.b.e.FullSync(t.Context(), src, only, 0, pairSize, func(SyncProgress) {})
+	_, err = x.b.e.FullSync(t.Context(), asked(src), only, 0, pairSize, func(SyncProgress) {})
 	must(t, err)
 	x.settle(write(0, 7, badblocks.Sector))
 	x.apart.Store(false)

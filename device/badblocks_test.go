@@ -50,7 +50,7 @@ func (s lossSource) Ask(ctx context.Context, q blockquery.SyncQuery, dst []byte)
 
 func (w *world) syncAroundLoss(from *world) error {
 	src := lossSource{&lineSource{engineSource: &engineSource{e: from.e}}}
-	_, err := w.e.FullSync(w.t.Context(), src, nil, 0, agedSize, func(SyncProgress) {})
+	_, err := w.e.FullSync(w.t.Context(), asked(src), nil, 0, agedSize, func(SyncProgress) {})
 	return err
 }
 

@@ -40,7 +40,7 @@ func openFileWorld(tb testing.TB, dir string, size int64, from logfile.Position,
 	must(tb, err)
 	w.chain, err = logfile.OpenChain(vfs.OS, dir)
 	must(tb, err)
-	cfg := EngineConfig{Resource: "r", Host: "a", Disk: w.disk, Chain: w.chain, Size: size, Journal: w.jour, Log: slog.New(slog.DiscardHandler)}
+	cfg := EngineConfig{Resource: "r", Host: "a", Disk: w.disk, Chain: w.chain, Size: size, Positions: w.jour, Log: slog.New(slog.DiscardHandler)}
 	if tune != nil {
 		tune(&cfg)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrChangesUnknown: the changes of a device since some log position are not known. A log is gone, or the device was
-// written in emergency mode, and the RegionTracker does not cover that. The whole device has to be compared.
+// written in emergency mode, and the ChangeTracker does not cover that. The whole device has to be compared.
 var ErrChangesUnknown = disk.ErrChangesUnknown
 
 // LogPart is a part of a logfile: the records of [From, To), or all from From on if To is negative.
@@ -35,13 +35,13 @@ var errLogLost = fmt.Errorf("%w: a log is lost", ErrChangesUnknown)
 // ScanChanges marks in m everything that was written in the given parts of the history of a device that is not
 // attached. It reads the logs, and asks written where a log is missing or damaged. If neither covers a part, it returns
 // ErrChangesUnknown.
-func ScanChanges(ctx context.Context, chain *logfile.Chain, written *RegionTracker, m *DirtyBitmap, parts []LogPart) error {
+func ScanChanges(ctx context.Context, chain *logfile.Chain, written *ChangeTracker, m *DirtyBitmap, parts []LogPart) error {
 	return scanParts(ctx, chain, written, math.MaxInt, func(*DirtyBitmap, int) bool { return false }, m, parts)
 }
 
 // scanParts scans the parts of a history for ScanChanges and for a running engine. written covers only the logs before
 // number end, which are completely on the disk. For gaps, bypassed is more exact than written.
-func scanParts(ctx context.Context, chain *logfile.Chain, written *RegionTracker, end int,
+func scanParts(ctx context.Context, chain *logfile.Chain, written *ChangeTracker, end int,
 	bypassed func(m *DirtyBitmap, after int) bool, m *DirtyBitmap, parts []LogPart,
 ) error {
 	var gap, lost *LogPart // the oldest ones that need written, whose answer includes all later ones
@@ -104,7 +104,7 @@ func scanPart(ctx context.Context, chain *logfile.Chain, m *DirtyBitmap, p LogPa
 			return fmt.Errorf("%w: %v", errLogLost, err)
 		case err != nil && ctx.Err() != nil:
 			return err
-		case err != nil: // a read error: the log may have records that are not on the disk yet, which the RegionTracker lacks
+		case err != nil: // a read error: the log may have records that are not on the disk yet, which the ChangeTracker lacks
 			return fmt.Errorf("%w: %v", ErrChangesUnknown, err)
 		}
 		length, err := rec.Length()
@@ -155,7 +155,7 @@ func (e *Engine) Changes(ctx context.Context, m *DirtyBitmap, parts []LogPart) e
 		}
 		parts[i].AtLeast = size
 	}
-	if err := scanParts(ctx, e.cfg.Chain, e.cfg.Written, applied.Log.Seq, e.diskWriter.AddBypassed, m, parts); err != nil {
+	if err := scanParts(ctx, e.cfg.Chain, e.cfg.Changes, applied.Log.Seq, e.diskWriter.AddBypassed, m, parts); err != nil {
 		return fmt.Errorf("resource %s: %w", e.cfg.Resource, err)
 	}
 	return nil

@@ -83,7 +83,7 @@ func TestIncrementalSync(t *testing.T) {
 			s := &engineSource{e: p.e}
 			// The replica becomes the target with a new engine, because the old one has written its own branch.
 			target := newWorld(t, 5, size, r.content(), func(c *EngineConfig) { c.Host = "b" })
-			end, err := target.e.FullSync(ctx, s, only, 0, size, func(SyncProgress) {})
+			end, err := target.e.FullSync(ctx, asked(s), only, 0, size, func(SyncProgress) {})
 			must(t, err)
 			if end != p.e.Status().IngestEnd {
 				t.Errorf("the sync ends at %v, want the end of the source's log, %v", end, p.e.Status().IngestEnd)
@@ -103,7 +103,7 @@ func TestIncrementalSyncWithoutChanges(t *testing.T) {
 	p, r, _ := forkedPair(t)
 	target := newWorld(t, 5, p.e.Size(), r.content(), func(c *EngineConfig) { c.Host = "b" })
 	var done int64
-	end, err := target.e.FullSync(context.Background(), &engineSource{e: p.e}, NewDirtyBitmap(p.e.Size(), 0), 0, p.e.Size(), func(p SyncProgress) { done = p.Done })
+	end, err := target.e.FullSync(context.Background(), asked(&engineSource{e: p.e}), NewDirtyBitmap(p.e.Size(), 0), 0, p.e.Size(), func(p SyncProgress) { done = p.Done })
 	must(t, err)
 	if end != p.e.Status().IngestEnd || done != p.e.Size() {
 		t.Errorf("end %v, done %d, want the end of the source's log and the whole size", end, done)
@@ -168,7 +168,7 @@ func TestSyncRaceIncremental(t *testing.T) {
 		must(t, p.e.Submit([]nbd.Op{{Off: 45 << 20, Len: 512, Data: bytes.Repeat([]byte{8}, 512)}}))
 	}
 	must(t, p.e.Rotate(name(3, "a")))
-	end, err := target.e.FullSync(ctx, s, only, 0, p.e.Size(), func(SyncProgress) {})
+	end, err := target.e.FullSync(ctx, asked(s), only, 0, p.e.Size(), func(SyncProgress) {})
 	must(t, err)
 	model := target.diskContent()
 	must(t, p.flush())

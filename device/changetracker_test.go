@@ -28,7 +28,7 @@ func covers(m *DirtyBitmap, a, b []byte) bool {
 	return true
 }
 
-// If the logs since the fork are missing on both sides, the RegionTrackers of both cover the changes well enough for an
+// If the logs since the fork are missing on both sides, the ChangeTrackers of both cover the changes well enough for an
 // incremental resync. Negative control: without them the changes are unknown.
 func TestChangesWithoutLogs(t *testing.T) {
 	ctx := context.Background()
@@ -43,9 +43,9 @@ func TestChangesWithoutLogs(t *testing.T) {
 	defer chain.Close()
 	mine := []LogPart{{Name: fork.Log, From: fork.Offset, To: -1}}
 	only := NewDirtyBitmap(size, 0)
-	must(t, ScanChanges(ctx, chain, ReadRegionTracker(r.fs, writtenPath, size, fork.Log), only, mine))
+	must(t, ScanChanges(ctx, chain, ReadChangeTracker(r.fs, writtenPath, size, fork.Log), only, mine))
 	if err := ScanChanges(ctx, chain, nil, only, mine); !errors.Is(err, ErrChangesUnknown) {
-		t.Errorf("ScanChanges without a RegionTracker: %v, want ErrChangesUnknown", err)
+		t.Errorf("ScanChanges without a ChangeTracker: %v, want ErrChangesUnknown", err)
 	}
 
 	theirs := []LogPart{{Name: name(3, "a"), To: -1}, {Name: name(2, "a"), To: 1 << 20}}
@@ -59,7 +59,7 @@ func TestChangesWithoutLogs(t *testing.T) {
 	if !covers(only, p.content(), r.diskContent()) {
 		t.Error("the disks differ at a place that is not marked")
 	}
-	// The RegionTracker does not cover writes that are not on the disk yet.
+	// The ChangeTracker does not cover writes that are not on the disk yet.
 	must(t, p.chain.Remove(name(1, "a")))
 	if err := p.e.Changes(ctx, only, []LogPart{{Name: name(4, "a"), To: -1}}); !errors.Is(err, ErrChangesUnknown) {
 		t.Errorf("Changes when a log that is not on the disk is missing: %v, want ErrChangesUnknown", err)
@@ -108,9 +108,9 @@ func TestGapsAreKnownAfterRestart(t *testing.T) {
 	}
 }
 
-// If the files of the RegionTracker cannot be overwritten in emergency mode, as on a full file system that copies on
+// If the files of the ChangeTracker cannot be overwritten in emergency mode, as on a full file system that copies on
 // write, clients get no error. The gap is known until marsd ends.
-func TestRegionTrackerFailsInEmergency(t *testing.T) {
+func TestChangeTrackerFailsInEmergency(t *testing.T) {
 	w, model := emergency(t, 12, nil)
 	w.direct()
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "written*", Err: syscall.ENOSPC})
@@ -121,7 +121,7 @@ func TestRegionTrackerFailsInEmergency(t *testing.T) {
 	must(t, w.e.Changes(t.Context(), m, []LogPart{{Name: name(gapSeq, "a"), To: -1, Hole: 1}}))
 	w.e.abandon()
 	w = w.at(w.fs.KillState(), w.jour)
-	wantErr(t, w.e.cfg.Written.AddSince(disk.InGap, 2, m), ErrChangesUnknown, "no record")
+	wantErr(t, w.e.cfg.Changes.AddSince(disk.InGap, 2, m), ErrChangesUnknown, "no record")
 }
 
 // If these files cannot be removed either, a write waits, and fails at last: a later sync would trust them.
@@ -139,7 +139,7 @@ func TestUnrecordedWriteWaits(t *testing.T) {
 	})
 }
 
-// marsd was killed before the marks of the RegionTracker were synced, or after the sync had failed. The next marsd
+// marsd was killed before the marks of the ChangeTracker were synced, or after the sync had failed. The next marsd
 // makes them durable before it relies on them.
 func TestUnsyncedMarksAreSynced(t *testing.T) {
 	ctx := context.Background()
@@ -175,17 +175,17 @@ func TestUnsyncedMarksAreSynced(t *testing.T) {
 	}
 }
 
-// A full sync makes the RegionTracker forget the earlier writes. If that fails, the sync does not start.
-func TestFullSyncResetsRegionTracker(t *testing.T) {
+// A full sync makes the ChangeTracker forget the earlier writes. If that fails, the sync does not start.
+func TestFullSyncResetsChangeTracker(t *testing.T) {
 	src, _ := emergency(t, 14, nil)
 	w, _ := emergency(t, 15, nil)
 	sync := func() error {
-		_, err := w.e.FullSync(context.Background(), &engineSource{e: src.e}, nil, 0, crashSize, func(SyncProgress) {})
+		_, err := w.e.FullSync(context.Background(), asked(&engineSource{e: src.e}), nil, 0, crashSize, func(SyncProgress) {})
 		return err
 	}
-	known := func() error { return w.e.cfg.Written.AddSince(disk.InLog, 1, NewDirtyBitmap(crashSize, 0)) }
+	known := func() error { return w.e.cfg.Changes.AddSince(disk.InLog, 1, NewDirtyBitmap(crashSize, 0)) }
 	must(t, sync())
-	must(t, known()) // the RegionTracker has covered everything since the engine was created
+	must(t, known()) // the ChangeTracker has covered everything since the engine was created
 	w.close()
 	w = w.at(w.fs.KillState(), w.jour)
 	before := w.diskContent()
@@ -225,7 +225,7 @@ func TestDiscardedDataIsNoted(t *testing.T) {
 	}
 }
 
-// writes counts the syncs of the RegionTracker's file.
+// writes counts the syncs of the ChangeTracker's file.
 func writes(w *world) (n func() int) {
 	var mu sync.Mutex
 	count := 0
@@ -262,9 +262,9 @@ func TestRegionIsMarkedOncePerLog(t *testing.T) {
 	}
 }
 
-// If the RegionTracker's file cannot be written, it is removed, and clients get no error. The next start creates a new
+// If the ChangeTracker's file cannot be written, it is removed, and clients get no error. The next start creates a new
 // one.
-func TestRegionTrackerCannotBeWritten(t *testing.T) {
+func TestChangeTrackerCannotBeWritten(t *testing.T) {
 	w, model := emergency(t, 10, nil)
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpWrite, Path: "written", Err: syscall.EIO})
 	w.put(model, 0, 1, 512)
@@ -272,18 +272,18 @@ func TestRegionTrackerCannotBeWritten(t *testing.T) {
 	if _, err := w.fs.Lstat(writtenPath); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the file was not removed: %v", err)
 	}
-	wantErr(t, w.e.cfg.Written.AddSince(disk.InLog, 1, NewDirtyBitmap(crashSize, 0)), ErrChangesUnknown, "could not be written")
+	wantErr(t, w.e.cfg.Changes.AddSince(disk.InLog, 1, NewDirtyBitmap(crashSize, 0)), ErrChangesUnknown, "could not be written")
 	w.direct()
 	w.put(model, 0, 2, 512)
 	w.e.abandon()
 	w = w.at(w.fs.KillState(), w.jour)
-	must(t, w.e.cfg.Written.AddSince(disk.InLog, gapSeq, NewDirtyBitmap(crashSize, 0)))
+	must(t, w.e.cfg.Changes.AddSince(disk.InLog, gapSeq, NewDirtyBitmap(crashSize, 0)))
 	w.primary()
 	w.close()
 	must(t, diff(w.diskContent(), model))
 }
 
-// As long as an outdated file of the RegionTracker cannot be removed, writeback does not write to the disk. Clients get
+// As long as an outdated file of the ChangeTracker cannot be removed, writeback does not write to the disk. Clients get
 // no error.
 func TestOutdatedRegionsStopWriteback(t *testing.T) {
 	ctx := context.Background()
@@ -294,7 +294,7 @@ func TestOutdatedRegionsStopWriteback(t *testing.T) {
 	defer w.fs.Inject(crashfs.Fault{Ops: crashfs.OpCreate | crashfs.OpOpen | crashfs.OpWrite, Path: "written", Err: syscall.EIO})()
 	stuck := w.fs.Inject(crashfs.Fault{Ops: crashfs.OpRemove, Path: "written", Err: syscall.EIO})
 	at, _ := w.jour.get()
-	w.e.cfg.Written = OpenRegionTracker(w.fs, writtenPath, crashSize, testRegion, at, errors.New("another disk"))
+	w.e.cfg.Changes = OpenChangeTracker(w.fs, writtenPath, crashSize, testRegion, at, errors.New("another disk"))
 	w.primary()
 	w.put(model, 0, 1, 512)
 	must(t, w.flush())
@@ -313,7 +313,7 @@ func TestOutdatedRegionsStopWriteback(t *testing.T) {
 }
 
 // When the device grows, the earlier writes stay known.
-func TestRegionTrackerOfGrownDevice(t *testing.T) {
+func TestChangeTrackerOfGrownDevice(t *testing.T) {
 	w := newWorld(t, 1, crashSize, nil, func(c *EngineConfig) { c.Size = crashSize / 2 })
 	w.primary()
 	model := make([]byte, crashSize)
@@ -323,7 +323,7 @@ func TestRegionTrackerOfGrownDevice(t *testing.T) {
 	w.put(model, crashSize-512, 1, 512)
 	w.close()
 	m := NewDirtyBitmap(crashSize, 512)
-	must(t, ReadRegionTracker(w.fs, writtenPath, crashSize, name(1, "a")).AddSince(disk.InLog, 1, m))
+	must(t, ReadChangeTracker(w.fs, writtenPath, crashSize, name(1, "a")).AddSince(disk.InLog, 1, m))
 	if !covers(m, model, make([]byte, crashSize)) || m.Bytes() != 2*testRegion {
 		t.Errorf("%d bytes are marked, want the first and the last region", m.Bytes())
 	}

@@ -9,7 +9,7 @@ import (
 
 // ChunkSum depends on the key, is zero for zeros, and can be told from the SHA-256 digest of an older source.
 func TestChunkSum(t *testing.T) {
-	a, b := bytes.Repeat([]byte{1}, ChunkKeyLen), bytes.Repeat([]byte{2}, ChunkKeyLen)
+	a, b := bytes.Repeat([]byte{1}, chunkKeyLen), bytes.Repeat([]byte{2}, chunkKeyLen)
 	p := bytes.Repeat([]byte("content "), 1<<17)
 	q := bytes.Clone(p)
 	q[len(q)-1] ^= 1

@@ -1,7 +1,7 @@
 package device
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,7 +15,6 @@ import (
 	"mars/internal/storage/extent"
 	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
-	"mars/internal/sys/defaults"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/window"
 	"mars/logfile"
@@ -56,10 +55,10 @@ func ParseDurability(s string) (Durability, error) {
 	return 0, fmt.Errorf("durability %q: want flush, always or none", s)
 }
 
-// Journal stores and publishes the replay position of the disk, so that recovery knows where to continue after a crash.
+// PositionStore stores and publishes the replay position of the disk, so that recovery knows where to continue after a crash.
 // All methods are idempotent and may block. If one fails, the engine repeats the step later. The engine never has two
 // calls in flight.
-type Journal interface {
+type PositionStore interface {
 	// Dirty is called before log data after the last announced end is written to the disk. From then on the disk can
 	// have any part of the records [min, end) of log: the dirty zone.
 	Dirty(log logfile.Name, min, end int64) error
@@ -86,23 +85,23 @@ const (
 
 // EngineConfig has the parts and settings of an Engine. The caller closes Disk and Chain, after Engine.Close.
 type EngineConfig struct {
-	Resource  string // for messages
-	Host      string // this node; the engine writes only logs of this host
-	Disk      *Disk
-	Chain     *logfile.Chain
-	Size      int64 // logical size in bytes, at most that of the disk
-	Journal   Journal
-	Written   *RegionTracker           // regions written, for an incremental resync when logs are gone; nil: not recorded
-	Evidence  *Evidence                // digests that recognise the disk; nil: not collected
-	Empty     emptymap.Owner           // for the map of empty ranges of block devices; zero: none is kept
-	Agreed    *scrubsums.Store         // for the scrub checksums; nil: there are none
-	Lineage   *lineage.Tracker         // checks and records what each log continues; nil: neither is done
-	Snapshots *snapshot.Store          // keeps the old content of the disk for snapshots; nil: there are none
-	PageCache *pagecache.Budget        // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
-	Transfers *window.Budget           // limits the memory of resyncs, together with other transfers; nil: each has its own limit
-	Replicas  blockquery.ReplicaSource // answer the reads that the disk or a log cannot; nil: these fail
-	Now       func() time.Time         // wall clock, for the stamps of records
-	Log       *slog.Logger
+	Resource    string // for messages
+	Host        string // this node; the engine writes only logs of this host
+	Disk        *Disk
+	Chain       *logfile.Chain
+	Size        int64 // logical size in bytes, at most that of the disk
+	Positions   PositionStore
+	Changes     *ChangeTracker           // regions written, for an incremental resync when logs are gone; nil: not recorded
+	Fingerprint *Fingerprint             // digests that recognise the disk; nil: not collected
+	Empty       emptymap.Owner           // for the map of empty ranges of block devices; zero: none is kept
+	ScrubSums   *scrubsums.Store         // for the scrub checksums; nil: there are none
+	Lineage     *lineage.Tracker         // checks and records what each log continues; nil: neither is done
+	Snapshots   *snapshot.Store          // keeps the old content of the disk for snapshots; nil: there are none
+	PageCache   *pagecache.Budget        // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit
+	Transfers   *window.Budget           // limits the memory of resyncs, together with other transfers; nil: each has its own limit
+	Replicas    blockquery.ReplicaSource // answer the reads that the disk or a log cannot; nil: these fail
+	Now         func() time.Time         // wall clock, for the stamps of records
+	Log         *slog.Logger
 
 	// RecordAge returns how long ago the record at a position was written, for SetReplayDelay. It must not block. nil: the
 	// difference between Now and its stamp.
@@ -131,13 +130,13 @@ type EngineConfig struct {
 	RepairInterval time.Duration // how often a stopped replay reads the log again. Default 1 s
 	RotateTimeout  time.Duration // longest wait of Rotate for a free memtable. Default 30 s
 	CloseTimeout   time.Duration // longest writeback of Close. Default 60 s
-	HoldPatience   time.Duration // how long clients and control operations wait for a frozen disk before its Hold ends. Default 5 s
+	HoldTimeout    time.Duration // how long clients and control operations wait for a frozen disk before its Hold ends. Default 5 s
 	// how long writers wait for StartBypass or StartLogging after a failure of the log, while writeback makes no
 	// progress; 0: they get EIO at once
-	DirectPatience time.Duration
-	FullPatience   time.Duration // how long the disk must be full or give errors before that is a DiskFailure. Default 10 s
-	DiskDeadline   time.Duration // how long the disk may give no answer before that is a DiskFailure. Default 30 s
-	FullFails      bool          // writers get ENOSPC at once when the log has no space, because StartBypass will not be called
+	BypassTimeout    time.Duration
+	DiskErrorTimeout time.Duration // how long the disk must be full or give errors before that is a DiskFailure. Default 10 s
+	DiskDeadline     time.Duration // how long the disk may give no answer before that is a DiskFailure. Default 30 s
+	FullFails        bool          // writers get ENOSPC at once when the log has no space, because StartBypass will not be called
 	// TRIM and WRITE_ZEROES are logged as zero payloads, and only whole sectors are written, for the original's readers
 	ZeroesAsWrites bool
 	// when zeroes are written after the end of the log; not used with ZeroesAsWrites. Default logfile.DefaultFill
@@ -155,30 +154,46 @@ const ExtentBytes = 64
 // DefaultEngineConfig returns the settings that replace zero values.
 func DefaultEngineConfig() EngineConfig {
 	return EngineConfig{
-		MaxRecord:      logfile.MaxPayload,
-		IndexLimit:     2 << 20,
-		WritebackAge:   2 * time.Second,
-		WritebackBytes: 256 << 20,
-		WritebackJobs:  4,
-		SyncInterval:   10 * time.Millisecond,
-		RetryMin:       100 * time.Millisecond,
-		RetryMax:       10 * time.Second,
-		RepairInterval: time.Second,
-		RotateTimeout:  30 * time.Second,
-		CloseTimeout:   time.Minute,
-		HoldPatience:   5 * time.Second,
-		DiskDeadline:   disk.DefaultDeadline,
-		FullPatience:   10 * time.Second,
+		MaxRecord:        logfile.MaxPayload,
+		IndexLimit:       2 << 20,
+		WritebackAge:     2 * time.Second,
+		WritebackBytes:   256 << 20,
+		WritebackJobs:    4,
+		SyncInterval:     10 * time.Millisecond,
+		RetryMin:         100 * time.Millisecond,
+		RetryMax:         10 * time.Second,
+		RepairInterval:   time.Second,
+		RotateTimeout:    30 * time.Second,
+		CloseTimeout:     time.Minute,
+		HoldTimeout:      5 * time.Second,
+		DiskDeadline:     disk.DefaultDeadline,
+		DiskErrorTimeout: 10 * time.Second,
 	}
 }
 
 func (c EngineConfig) withDefaults() EngineConfig {
 	d := DefaultEngineConfig()
-	d.LogFill = logfile.DefaultFill()
-	d.Now = time.Now
-	d.Log = slog.Default()
+	c.MaxRecord = cmp.Or(c.MaxRecord, d.MaxRecord)
+	c.IndexLimit = cmp.Or(c.IndexLimit, d.IndexLimit)
+	c.WritebackAge = cmp.Or(c.WritebackAge, d.WritebackAge)
+	c.WritebackBytes = cmp.Or(c.WritebackBytes, d.WritebackBytes)
+	c.WritebackJobs = cmp.Or(c.WritebackJobs, d.WritebackJobs)
+	c.SyncInterval = cmp.Or(c.SyncInterval, d.SyncInterval)
+	c.RetryMin = cmp.Or(c.RetryMin, d.RetryMin)
+	c.RetryMax = cmp.Or(c.RetryMax, d.RetryMax)
+	c.RepairInterval = cmp.Or(c.RepairInterval, d.RepairInterval)
+	c.RotateTimeout = cmp.Or(c.RotateTimeout, d.RotateTimeout)
+	c.CloseTimeout = cmp.Or(c.CloseTimeout, d.CloseTimeout)
+	c.HoldTimeout = cmp.Or(c.HoldTimeout, d.HoldTimeout)
+	c.DiskDeadline = cmp.Or(c.DiskDeadline, d.DiskDeadline)
+	c.DiskErrorTimeout = cmp.Or(c.DiskErrorTimeout, d.DiskErrorTimeout)
+	c.LogFill = cmp.Or(c.LogFill, logfile.DefaultFill())
+	c.Log = cmp.Or(c.Log, slog.Default())
 	c.FullSync = c.FullSync.withDefaults()
-	return defaults.Fill(c, d)
+	if c.Now == nil {
+		c.Now = time.Now
+	}
+	return c
 }
 
 // indexLimits are the limits of the extent index.
@@ -196,7 +211,7 @@ func (c EngineConfig) Validate() error {
 		}
 	}
 	bad(c.Resource == "" || c.Host == "", "resource and host must be named (host %q)", c.Host)
-	bad(c.Disk == nil || c.Chain == nil || c.Journal == nil, "disk, chain and journal must be set")
+	bad(c.Disk == nil || c.Chain == nil || c.Positions == nil, "disk, chain and journal must be set")
 	bad(c.Size <= 0, "size %d is not positive", c.Size)
 	if c.Disk != nil {
 		bad(c.Size > c.Disk.Size(), "size %d is larger than disk %s (%d bytes); use a larger disk or a smaller size",
@@ -206,17 +221,12 @@ func (c EngineConfig) Validate() error {
 	bad(!c.FullSync.valid(), "sizes of a full sync %+v do not fit together", c.FullSync)
 	bad(c.IndexLimit < 64, "IndexLimit %d is less than 64", c.IndexLimit)
 	bad(c.Durability < DurabilityFlush || c.Durability > DurabilityNone, "unknown %v", c.Durability)
-	shortest := min(c.WritebackAge, c.SyncInterval, c.RetryMin, c.RotateTimeout, c.CloseTimeout, c.HoldPatience,
-		c.DirectPatience, c.RepairInterval, c.DiskDeadline)
+	shortest := min(c.WritebackAge, c.SyncInterval, c.RetryMin, c.RotateTimeout, c.CloseTimeout, c.HoldTimeout,
+		c.BypassTimeout, c.RepairInterval, c.DiskDeadline)
 	negative := shortest < 0 || c.WritebackBytes < 0 || c.WritebackJobs < 0
 	bad(negative || c.RetryMax < c.RetryMin, "negative interval, or RetryMax below RetryMin")
 	return errors.Join(errors.Join(errs...), c.Throttle.Validate())
 }
 
-// SyncSource is the device that a resync copies from. Each call also returns the end of the log, observed after the
-// data was read. The node that wrote the log has it durable up to there.
-type SyncSource interface {
-	// Digests returns the ChunkSum of each chunk of [off, off+length); the last chunk may be short.
-	Digests(ctx context.Context, key []byte, off, length, chunk int64) (sums [][32]byte, end logfile.Position, err error)
-	Read(ctx context.Context, off int64, p []byte) (end logfile.Position, err error)
-}
+// SyncSource is the device that a resync copies from.
+type SyncSource = blockquery.SyncSource

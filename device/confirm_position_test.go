@@ -42,7 +42,7 @@ func TestFlushFollowsItsDataToNextLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) {
 			c.WritebackAge = time.Hour
-			c.DirectPatience = time.Minute
+			c.BypassTimeout = time.Minute
 		})
 		w.primary()
 		defer w.e.Close()

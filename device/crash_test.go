@@ -121,12 +121,12 @@ func crashRun(t testing.TB, seed uint64, m *mutant, cuts, ops int) ([]crashState
 	return snaps, h, base
 }
 
-// checkRegions checks that after a power cut the RegionTracker can be read and covers every byte of the disk that has
+// checkRegions checks that after a power cut the ChangeTracker can be read and covers every byte of the disk that has
 // changed.
 func checkRegions(s crashState, base []byte) error {
 	pos, _ := s.jour.get()
 	m := NewDirtyBitmap(crashSize, 512)
-	if err := ReadRegionTracker(s.fs, writtenPath, crashSize, pos.Log).AddSince(disk.InLog, 1, m); err != nil {
+	if err := ReadChangeTracker(s.fs, writtenPath, crashSize, pos.Log).AddSince(disk.InLog, 1, m); err != nil {
 		return err
 	}
 	image, err := s.fs.ReadFile(diskPath)
@@ -135,7 +135,7 @@ func checkRegions(s crashState, base []byte) error {
 	}
 	for off := range image {
 		if image[off] != base[off] && m.NextMarked(int64(off), crashSize) != int64(off) {
-			return fmt.Errorf("the disk has changed at %d, which the RegionTracker does not mark", off)
+			return fmt.Errorf("the disk has changed at %d, which the ChangeTracker does not mark", off)
 		}
 	}
 	return nil
@@ -230,12 +230,12 @@ func TestPowerCutMutants(t *testing.T) {
 	for name, broken := range map[string]func() *mutant{
 		"data before the log is durable": func() *mutant { return &mutant{lazy: logDir + "/log-"} },
 		"data before the zone is announced": func() *mutant {
-			return &mutant{journal: func(j *memCheckpointer) Journal { return silentCheckpointer{j} }}
+			return &mutant{journal: func(j *memCheckpointer) PositionStore { return silentCheckpointer{j} }}
 		},
 		"data before its region is marked": func() *mutant { return &mutant{lazy: writtenPath} },
 		"evidence of what is overwritten":  func() *mutant { return &mutant{second: fingerprintPath} },
 		"position before the data": func() *mutant {
-			return &mutant{journal: func(j *memCheckpointer) Journal { return hastyCheckpointer{j} }}
+			return &mutant{journal: func(j *memCheckpointer) PositionStore { return hastyCheckpointer{j} }}
 		},
 		"position before the flush": func() *mutant { return &mutant{lazy: diskPath} },
 	} {

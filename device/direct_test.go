@@ -145,7 +145,7 @@ func TestFullLogStartsEmergencyMode(t *testing.T) {
 	var full atomic.Bool
 	events := make(chan struct{}, 8)
 	w, model := emergency(t, 3, func(c *EngineConfig) {
-		c.DirectPatience = 20 * time.Second
+		c.BypassTimeout = 20 * time.Second
 		c.Events = func(e Event) {
 			if e.Kind == EventLogError {
 				full.Store(true)
@@ -205,14 +205,14 @@ func TestFullLogStartsEmergencyMode(t *testing.T) {
 	must(t, diff(w.diskContent(), model))
 }
 
-// When the log has no space and a new log is started, waiting writes continue there. Without DirectPatience they get
+// When the log has no space and a new log is started, waiting writes continue there. Without BypassTimeout they get
 // ENOSPC at once.
 func TestFullLogThenNextLog(t *testing.T) {
 	for _, timeout := range []time.Duration{0, 20 * time.Second} {
 		t.Run(timeout.String(), func(t *testing.T) {
 			failed := make(chan struct{}, 1)
 			w, model := emergency(t, 4, func(c *EngineConfig) {
-				c.DirectPatience = timeout
+				c.BypassTimeout = timeout
 				c.Events = func(e Event) {
 					if e.Kind == EventLogError {
 						failed <- struct{}{}
@@ -246,7 +246,7 @@ func TestWaitingWriteOfDisconnectedClient(t *testing.T) {
 	for _, direct := range []bool{false, true} {
 		failed := make(chan struct{}, 1)
 		w, model := emergency(t, 4, func(c *EngineConfig) {
-			c.DirectPatience = 20 * time.Second
+			c.BypassTimeout = 20 * time.Second
 			c.Events = func(e Event) {
 				if e.Kind == EventLogError {
 					failed <- struct{}{}
@@ -315,10 +315,10 @@ func TestLoggingResumesDuringTrim(t *testing.T) {
 	must(t, diff(w.content(), append(bytes.Repeat([]byte{1}, 4096), make([]byte, size-4096)...)))
 }
 
-// DirectPatience of a waiting write starts again whenever writeback makes progress.
+// BypassTimeout of a waiting write starts again whenever writeback makes progress.
 func TestDirectTimeoutRestartsWithProgress(t *testing.T) {
 	const timeout = time.Second
-	w, model := emergency(t, 5, func(c *EngineConfig) { c.DirectPatience = timeout })
+	w, model := emergency(t, 5, func(c *EngineConfig) { c.BypassTimeout = timeout })
 	w.put(model, 0, 1, 4096)
 	if err := w.e.StartBypass(context.Background(), name(gapSeq, "a"), func() error { return errors.New("no") }); err == nil {
 		t.Fatal("StartBypass returned no error although the announcement failed")
@@ -326,7 +326,7 @@ func TestDirectTimeoutRestartsWithProgress(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- w.e.Submit([]nbd.Op{{Off: 0, Len: 512, Data: make([]byte, 512)}}) }()
 	begin := time.Now()
-	testutil.WaitFor(t, testutil.Timeout, "four times DirectPatience have passed", func() bool {
+	testutil.WaitFor(t, testutil.Timeout, "four times BypassTimeout have passed", func() bool {
 		w.e.idx.AddWrittenBack(1)
 		return time.Since(begin) > 4*timeout
 	})
@@ -338,9 +338,9 @@ func TestDirectTimeoutRestartsWithProgress(t *testing.T) {
 	wantErr(t, <-done, syscall.EIO, "the disk took no data")
 }
 
-// When DirectPatience ends, the waiting write gets an error that names the reason.
+// When BypassTimeout ends, the waiting write gets an error that names the reason.
 func TestDirectTimeoutEnds(t *testing.T) {
-	w, model := emergency(t, 5, func(c *EngineConfig) { c.DirectPatience = 10 * time.Millisecond })
+	w, model := emergency(t, 5, func(c *EngineConfig) { c.BypassTimeout = 10 * time.Millisecond })
 	w.put(model, 0, 1, 4096)
 	err := w.e.StartBypass(context.Background(), name(gapSeq, "a"), func() error { return errors.New("links cannot be written") })
 	wantErr(t, err, nil, "links cannot be written")

@@ -33,32 +33,32 @@ func OpenDiskWithin(fsys vfs.FS, path string, deadline time.Duration) (*Disk, er
 	return disk.OpenWithin(fsys, path, cmp.Or(deadline, disk.DefaultDeadline))
 }
 
-// Evidence is a fingerprint of a disk: digests of sampled blocks. It shows whether the disk was exchanged or changed
+// Fingerprint is a fingerprint of a disk: digests of sampled blocks. It shows whether the disk was exchanged or changed
 // while it was closed.
-type Evidence = disk.Fingerprint
+type Fingerprint = disk.Fingerprint
 
 // Comparison is the result of Evidence.Check.
 type Comparison = disk.Comparison
 
 // OpenEvidence reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
-func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Evidence {
+func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Fingerprint {
 	return disk.OpenFingerprint(fsys, path, at, dirtyEnd)
 }
 
-// RegionTracker records for each region of a device in which log, and in which gap (emergency mode), it was last
+// ChangeTracker records for each region of a device in which log, and in which gap (emergency mode), it was last
 // written. An incremental resync needs it for logs that are gone, and for gaps.
-type RegionTracker = disk.ChangeTracker
+type ChangeTracker = disk.ChangeTracker
 
-// ReadRegionTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
+// ReadChangeTracker reads the file of a device of size bytes that is not attached. Its position is in log at. If the
 // file cannot be used, nothing is known.
-func ReadRegionTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *RegionTracker {
+func ReadChangeTracker(fsys vfs.FS, path string, size int64, at logfile.Name) *ChangeTracker {
 	return disk.ReadChangeTracker(fsys, path, size, at)
 }
 
-// OpenRegionTracker opens the file of the tracker for an engine whose dirty zone ends at end. If the file cannot be
+// OpenChangeTracker opens the file of the tracker for an engine whose dirty zone ends at end. If the file cannot be
 // used, or distrust gives a reason not to use it, a new file records all writes from now on. region is the smallest
 // size of a region in bytes; 0 is the default, 4 MiB.
-func OpenRegionTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *RegionTracker {
+func OpenChangeTracker(fsys vfs.FS, path string, size, region int64, end logfile.Position, distrust error) *ChangeTracker {
 	return disk.OpenChangeTracker(fsys, path, size, region, end, distrust)
 }
 

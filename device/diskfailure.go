@@ -25,8 +25,8 @@ type DiskFailureKind int
 
 // The kinds of DiskFailure.
 const (
-	DiskFailing DiskFailureKind = iota // writeback, or all reads, have failed for FullPatience
-	DiskFull                           // writeback has found no space for FullPatience
+	DiskFailing DiskFailureKind = iota // writeback, or all reads, have failed for DiskErrorTimeout
+	DiskFull                           // writeback has found no space for DiskErrorTimeout
 	DiskHanging                        // a call has had no answer for DiskDeadline
 )
 
@@ -53,7 +53,7 @@ var ErrDiskFailed = report.ErrDiskFailed
 func (e *Engine) WaitForDisk(waits bool) { e.gracePeriod.Set(waits) }
 
 // failureTimeout is how long errors must last to be a DiskFailure.
-func (c *EngineConfig) failureTimeout() time.Duration { return min(c.FullPatience, c.DiskDeadline) }
+func (c *EngineConfig) failureTimeout() time.Duration { return min(c.DiskErrorTimeout, c.DiskDeadline) }
 
 // prober reads the disk after a failed read or a hang, until that works. Writeback finds the other failures.
 type prober struct {

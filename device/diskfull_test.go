@@ -42,7 +42,7 @@ func fullDisk(t *testing.T, tune func(*EngineConfig)) *Engine {
 	must(t, os.Truncate(path, size))
 	e := engineOn(t, path, size, func(c *EngineConfig) {
 		c.RetryMin, c.RetryMax = time.Millisecond, 10*time.Millisecond
-		c.CloseTimeout, c.FullPatience = time.Second, time.Millisecond
+		c.CloseTimeout, c.DiskErrorTimeout = time.Second, time.Millisecond
 		if tune != nil {
 			tune(c)
 		}
@@ -188,7 +188,7 @@ func TestFullLogBesideFullDisk(t *testing.T) {
 		chain, err := logfile.OpenChain(vfs.OS, smallFS(t, "8m"))
 		must(t, err)
 		t.Cleanup(func() { chain.Close() })
-		c.Chain, c.DirectPatience = chain, time.Hour
+		c.Chain, c.BypassTimeout = chain, time.Hour
 	})
 	done := make(chan error, 1)
 	go func() { done <- e.Submit(ops(nbd.Op{Off: 4 << 20, Data: bytes.Repeat([]byte{3}, 3<<20)})) }()
@@ -212,7 +212,7 @@ func TestSyncToFullDisk(t *testing.T) {
 	must(t, os.Truncate(path, size))
 	e := engineOn(t, path, size, nil)
 	copyAll := func() error {
-		_, err := e.FullSync(t.Context(), &engineSource{e: src.e}, nil, 0, size, func(SyncProgress) {})
+		_, err := e.FullSync(t.Context(), asked(&engineSource{e: src.e}), nil, 0, size, func(SyncProgress) {})
 		return err
 	}
 	if err := copyAll(); !errors.Is(err, syscall.ENOSPC) {

@@ -53,7 +53,7 @@ func (s *lineSource) Ask(ctx context.Context, q blockquery.SyncQuery, dst []byte
 func syncOverLine(t *testing.T, from, to *Engine, start int64, maxRounds int, maxBytes int64) {
 	t.Helper()
 	src, begin := &lineSource{engineSource: &engineSource{e: from}, delay: roundTrip}, time.Now()
-	_, err := to.FullSync(t.Context(), src, nil, start, to.Size(), func(SyncProgress) {})
+	_, err := to.FullSync(t.Context(), asked(src), nil, start, to.Size(), func(SyncProgress) {})
 	must(t, err)
 	if rounds := int(time.Since(begin) / roundTrip); rounds > maxRounds || src.sent.Load() > maxBytes {
 		t.Errorf("%d round trips and %d bytes, want at most %d and %d", rounds, src.sent.Load(), maxRounds, maxBytes)
@@ -76,7 +76,7 @@ func TestSyncOverWAN(t *testing.T) {
 		w := target(nil)
 		var done int64
 		broken := &lineSource{engineSource: &engineSource{e: src.e}, delay: roundTrip, failFrom: half}
-		_, err := w.e.FullSync(t.Context(), broken, nil, 0, size, func(p SyncProgress) { done = p.Done })
+		_, err := w.e.FullSync(t.Context(), asked(broken), nil, 0, size, func(p SyncProgress) { done = p.Done })
 		if !errors.Is(err, errOutage) || done != half {
 			t.Fatalf("the sync ends at %d with %v, want an outage at %d", done, err, half)
 		}
@@ -137,7 +137,7 @@ func TestSyncKeepsPartsOfAnswers(t *testing.T) {
 	src.primary()
 	var err error
 	for range parts {
-		_, err = w.e.FullSync(t.Context(), &lineSource{engineSource: &engineSource{e: src.e}, cutAfter: size / parts}, nil, 0, size, func(SyncProgress) {})
+		_, err = w.e.FullSync(t.Context(), asked(&lineSource{engineSource: &engineSource{e: src.e}, cutAfter: size / parts}), nil, 0, size, func(SyncProgress) {})
 	}
 	must(t, err)
 	must(t, diff(w.diskContent(), base))

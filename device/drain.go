@@ -37,7 +37,7 @@ type Hold = disk.Freeze
 
 // Hold waits until the disk is exactly at a log position that covers everything acknowledged or replayed before the
 // call, and freezes it there until Release. The freeze ends earlier when clients or a control operation (a handover,
-// detach, Close) have waited for the disk for HoldPatience, or when the log has had no space for that long. Then ended
+// detach, Close) have waited for the disk for HoldTimeout, or when the log has had no space for that long. Then ended
 // is called with the reason, before the disk changes. It must not block or call the engine.
 func (e *Engine) Hold(ctx context.Context, ended func(error)) (*Hold, error) {
 	return e.wb.Freeze(ctx, ended, e.hasPosition("freeze the disk"))

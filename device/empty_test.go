@@ -206,7 +206,7 @@ func TestSyncWithEmptyRanges(t *testing.T) {
 		w.open()
 		w.foreignWrite(unprobed)
 		source := &engineSource{e: src.e}
-		_, err := w.e.FullSync(t.Context(), source, only, 0, trimmedSize, func(SyncProgress) {})
+		_, err := w.e.FullSync(t.Context(), asked(source), only, 0, trimmedSize, func(SyncProgress) {})
 		must(t, err)
 		must(t, diff(w.diskContent(), src.diskContent()))
 		if n := source.digested.Load(); n > DefaultGranule {
@@ -253,7 +253,7 @@ func TestEmptyMapMutant(t *testing.T) {
 	w.close()
 	w.setOwner(emptymap.Owner{FS: lossyFS{w.fs}})
 	w.open()
-	_, err := w.e.FullSync(t.Context(), &engineSource{e: src.e}, nil, 0, trimmedSize, func(SyncProgress) {})
+	_, err := w.e.FullSync(t.Context(), asked(&engineSource{e: src.e}), nil, 0, trimmedSize, func(SyncProgress) {})
 	must(t, err)
 	if _, zero := w.afterPowerCut().knownEmpty(); zero {
 		t.Error("the outdated map was not noticed")

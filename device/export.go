@@ -139,7 +139,7 @@ func (cfg *ExportConfig) served(timeout *report.GracePeriod) (nbd.Export, error)
 	if cfg.Snapshot == nil {
 		e.Description = "MARS resource " + name
 		e.NoTrim = !cfg.Space.Trims(cfg.Volume)
-		e.Backend = Paced{volumeBackend: NewVolumeBackend(cfg.Space, cfg.Volume, layout), Pace: cfg.Space.HoldBack}
+		e.Backend = paced{volumeBackend: NewVolumeBackend(cfg.Space, cfg.Volume, layout), Pace: cfg.Space.HoldBack}
 		return e, nil
 	}
 	if !strings.Contains(name, "@") { // clients must not take a snapshot for a resource
@@ -147,7 +147,7 @@ func (cfg *ExportConfig) served(timeout *report.GracePeriod) (nbd.Export, error)
 	}
 	b := newSnapshotBackend(cfg.Snapshot, timeout)
 	e.Description = "MARS snapshot " + name
-	e.Backend = WithBitmaps(b, cfg.Volume, layout)
+	e.Backend = withBitmaps(b, cfg.Volume, layout)
 	e.ReadOnly = !b.Writable()
 	e.NoDefault = true
 	return e, nil

@@ -151,7 +151,7 @@ func TestFingerprintOfUnfinishedSync(t *testing.T) {
 				<-ctx.Done()
 			}
 		}
-		_, err := w.e.FullSync(ctx, &engineSource{e: src.e, hook: holdLater}, nil, from, size, func(SyncProgress) {
+		_, err := w.e.FullSync(ctx, asked(&engineSource{e: src.e, hook: holdLater}), nil, from, size, func(SyncProgress) {
 			if killed == nil {
 				killed = w.fs.KillState()
 			}

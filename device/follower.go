@@ -29,7 +29,7 @@ func (f follower) limitMemtables() {
 
 func (f follower) BeforeMemtable(l *extent.Memtable) error {
 	f.e.readRepair.BeforeMemtable(l)
-	if scrubSums := f.e.cfg.Agreed; scrubSums != nil {
+	if scrubSums := f.e.cfg.ScrubSums; scrubSums != nil {
 		scrubSums.Writing(l.Extents.Ranges())
 	}
 	if f.window() == nil {
@@ -99,7 +99,7 @@ func (f follower) AtBarrier(token string, at logfile.Position, exact bool) error
 	if !wanted {
 		return nil
 	}
-	if scrubSums := e.cfg.Agreed; scrubSums != nil {
+	if scrubSums := e.cfg.ScrubSums; scrubSums != nil {
 		scrubSums.Barrier(token, e.onBranch(at.Log, at.Offset), e.Size())
 	}
 	err := e.disk.Truncated()

@@ -64,7 +64,7 @@ func TestFreezePrimary(t *testing.T) {
 	}
 }
 
-// A freeze ends after HoldPatience when clients, a handover or the end of the engine need the disk. The holder is told
+// A freeze ends after HoldTimeout when clients, a handover or the end of the engine need the disk. The holder is told
 // before the disk changes.
 func TestFreezeEnds(t *testing.T) {
 	const size = 1 << 20
@@ -86,7 +86,7 @@ func TestFreezeEnds(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			base := make([]byte, size)
-			w := newWorld(t, 1, size, base, func(c *EngineConfig) { c.IndexLimit, c.HoldPatience = 128, 20*time.Millisecond })
+			w := newWorld(t, 1, size, base, func(c *EngineConfig) { c.IndexLimit, c.HoldTimeout = 128, 20*time.Millisecond })
 			w.primary()
 			must(t, w.e.Submit([]nbd.Op{{Off: 0, Len: 4, Data: []byte("mars")}}))
 			var h *Hold
@@ -114,7 +114,7 @@ func TestFreezeEnds(t *testing.T) {
 // When the space for logs runs out, a freeze ends: old logs can be deleted only after writeback. Otherwise clients
 // would get errors as long as the freeze lasts.
 func TestFreezeEndsForSpace(t *testing.T) {
-	w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) { c.FullFails, c.HoldPatience = true, 20*time.Millisecond })
+	w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) { c.FullFails, c.HoldTimeout = true, 20*time.Millisecond })
 	w.primary()
 	must(t, w.e.Submit([]nbd.Op{write(0, 1, 4096)}))
 	ended := make(chan error, 1)

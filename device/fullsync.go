@@ -1,6 +1,7 @@
 package device
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"syscall"
@@ -8,7 +9,6 @@ import (
 	"mars/device/internal/disk"
 	"mars/device/internal/syncer"
 	"mars/internal/format/blockquery"
-	"mars/internal/sys/defaults"
 	"mars/logfile"
 )
 
@@ -18,11 +18,15 @@ type SyncSizes struct {
 	Fine   int64 // compared by one digest at first; also the granule of a DirtyBitmap. Default DefaultGranule
 	Window int64 // range of one request for digests. Default 16 MiB
 	Step   int64 // range after which the disk is flushed and the progress reported; less if that takes a second. Default 4 MiB
-	Region int64 // smallest region of a RegionTracker. Default 4 MiB
+	Region int64 // smallest region of a ChangeTracker. Default 4 MiB
 }
 
 func (s SyncSizes) withDefaults() SyncSizes {
-	return defaults.Fill(s, SyncSizes{Chunk: disk.MaxRun, Fine: DefaultGranule, Window: 16 << 20, Step: 4 << 20})
+	s.Chunk = cmp.Or(s.Chunk, disk.MaxRun)
+	s.Fine = cmp.Or(s.Fine, DefaultGranule)
+	s.Window = cmp.Or(s.Window, 16<<20)
+	s.Step = cmp.Or(s.Step, 4<<20)
+	return s
 }
 
 func (s SyncSizes) valid() bool {

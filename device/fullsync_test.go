@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/format/blockquery"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
@@ -106,7 +107,7 @@ func TestSyncCopiesDifferences(t *testing.T) {
 			w := newWorld(t, 1, size, c.local(), func(c *EngineConfig) { c.Host = "b" })
 			s := &engineSource{e: src.e, old: c.old}
 			var done, same, different int64
-			end, err := w.e.FullSync(context.Background(), s, nil, 0, size, func(p SyncProgress) { done, same, different = p.Done, p.Same, p.Different })
+			end, err := w.e.FullSync(context.Background(), asked(s), nil, 0, size, func(p SyncProgress) { done, same, different = p.Done, p.Same, p.Different })
 			must(t, err)
 			if done != size || same+different != size {
 				t.Errorf("done %d, same %d, different %d of %d", done, same, different, size)
@@ -183,7 +184,7 @@ func syncRace(t testing.TB, seed uint64) error {
 			})
 		}
 	}
-	end, err := w.e.FullSync(context.Background(), []SyncSource{s, &lineSource{engineSource: s}}[seed%2], nil, 0, size, func(SyncProgress) {})
+	end, err := w.e.FullSync(context.Background(), asked([]blockquery.RangeSource{s, &lineSource{engineSource: s}}[seed%2]), nil, 0, size, func(SyncProgress) {})
 	if err != nil {
 		return err
 	}
@@ -254,7 +255,7 @@ func syncHotBlock(t *testing.T, prepare func(target *world)) (src, w *world, err
 		}
 		synctest.Wait() // replay has taken the record
 	}
-	end, err := w.e.FullSync(t.Context(), s, nil, 0, size, func(SyncProgress) {})
+	end, err := w.e.FullSync(t.Context(), asked(s), nil, 0, size, func(SyncProgress) {})
 	if err == nil && end.Offset < overtaken {
 		t.Errorf("the sync ends at %v, but has left a block to the record before %d", end, overtaken)
 	}
@@ -297,7 +298,7 @@ func TestSyncFlushError(t *testing.T) {
 	w := newWorld(t, 4, size, nil, func(c *EngineConfig) { c.Host = "b" })
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: diskPath, Count: 2, Err: syscall.EIO})
 	var calls int
-	_, err := w.e.FullSync(context.Background(), &engineSource{e: src.e}, nil, 0, size, func(SyncProgress) { calls++ })
+	_, err := w.e.FullSync(context.Background(), asked(&engineSource{e: src.e}), nil, 0, size, func(SyncProgress) { calls++ })
 	must(t, err)
 	if calls != 1 {
 		t.Errorf("%d progress calls, want 1", calls)
@@ -307,7 +308,7 @@ func TestSyncFlushError(t *testing.T) {
 	must(t, diff(disk, base))
 	// If the disk keeps failing, the sync ends with an error.
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: diskPath, Err: syscall.EIO})
-	_, err = w.e.FullSync(context.Background(), &engineSource{e: src.e}, nil, 0, size, func(SyncProgress) { t.Error("progress was reported although the disk cannot be flushed") })
+	_, err = w.e.FullSync(context.Background(), asked(&engineSource{e: src.e}), nil, 0, size, func(SyncProgress) { t.Error("progress was reported although the disk cannot be flushed") })
 	wantErr(t, err, syscall.EIO, "flush disk")
 }
 
@@ -329,21 +330,21 @@ func TestSyncRefusals(t *testing.T) {
 	w := newWorld(t, 5, size, nil, nil)
 	none := func(SyncProgress) { t.Error("progress") }
 	broken := errors.New("connection lost")
-	_, err := w.e.FullSync(context.Background(), &brokenSource{err: broken}, nil, 0, size, none)
+	_, err := w.e.FullSync(context.Background(), asked(&brokenSource{err: broken}), nil, 0, size, none)
 	wantErr(t, err, broken, "sync resource r")
-	_, err = w.e.FullSync(context.Background(), &brokenSource{sums: 7}, nil, 0, size, none)
+	_, err = w.e.FullSync(context.Background(), asked(&brokenSource{sums: 7}), nil, 0, size, none)
 	wantErr(t, err, nil, "7 digests for 2 chunks")
 	for _, c := range [][2]int64{{-1, size}, {0, size + 1}, {size, 1}} {
-		_, err = w.e.FullSync(context.Background(), &brokenSource{}, nil, c[0], c[1], none)
+		_, err = w.e.FullSync(context.Background(), asked(&brokenSource{}), nil, c[0], c[1], none)
 		wantErr(t, err, syscall.EINVAL, "range")
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(broken)
-	_, err = w.e.FullSync(ctx, &engineSource{e: w.e}, nil, 0, size, none)
+	_, err = w.e.FullSync(ctx, asked(&engineSource{e: w.e}), nil, 0, size, none)
 	wantErr(t, err, broken, "")
 	// With nothing left to copy the position of the source is still returned.
 	w.primary()
-	end, err := w.e.FullSync(context.Background(), &engineSource{e: w.e}, nil, size, size, none)
+	end, err := w.e.FullSync(context.Background(), asked(&engineSource{e: w.e}), nil, size, size, none)
 	must(t, err)
 	if end != w.e.Status().IngestEnd {
 		t.Errorf("the sync ends at %v, want the end of the source's log", end)
@@ -370,14 +371,14 @@ func testSyncInterruptedBeforeLoss(t *testing.T) {
 			cancel()
 		}
 	}
-	if _, err := w.e.FullSync(ctx, s, nil, 0, size, func(SyncProgress) { t.Error("progress") }); err == nil {
+	if _, err := w.e.FullSync(ctx, asked(s), nil, 0, size, func(SyncProgress) { t.Error("progress") }); err == nil {
 		t.Fatal("FullSync returned no error after it was cancelled")
 	}
 	w.fs.Inject(crashfs.Fault{Ops: crashfs.OpDatasync, Path: diskPath, Count: 1, Err: syscall.EIO})
 	if err := w.e.disk.Flush(); err == nil {
 		t.Fatal("Flush returned no error")
 	}
-	_, err := w.e.FullSync(context.Background(), &engineSource{e: src.e}, nil, 0, size, func(SyncProgress) {})
+	_, err := w.e.FullSync(context.Background(), asked(&engineSource{e: src.e}), nil, 0, size, func(SyncProgress) {})
 	must(t, err)
 	disk, err := w.fs.Crash(crashfs.LoseAll, r).ReadFile(diskPath)
 	must(t, err)
@@ -411,12 +412,12 @@ func TestSyncSkipsHoles(t *testing.T) {
 		w := newFileWorld(t, size, logfile.Position{Log: name(1, "a")}, func(c *EngineConfig) { c.Host = "b" })
 		_, err := w.disk.WriteAt(bytes.Repeat([]byte{9}, 4096), 5<<30)
 		must(t, err)
-		from := SyncSource(&src.engineSource)
+		from := blockquery.RangeSource(&src.engineSource)
 		if finds {
 			from = src
 		}
 		var done int64
-		_, err = w.e.FullSync(context.Background(), from, nil, 0, size, func(p SyncProgress) { done = p.Done })
+		_, err = w.e.FullSync(context.Background(), asked(from), nil, 0, size, func(p SyncProgress) { done = p.Done })
 		must(t, err)
 		if c := w.e.Status().Counters; done != size || c.SyncSame+c.SyncDifferent != size {
 			t.Errorf("done %d, same %d, different %d of %d", done, c.SyncSame, c.SyncDifferent, size)
@@ -439,4 +440,12 @@ func TestSyncSkipsHoles(t *testing.T) {
 			}
 		}
 	}
+}
+
+// asked returns a source of the tests in the form that FullSync takes.
+func asked(src blockquery.RangeSource) SyncSource {
+	if direct, ok := src.(SyncSource); ok {
+		return direct
+	}
+	return &blockquery.ByRange{RangeSource: src}
 }

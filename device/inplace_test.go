@@ -229,7 +229,7 @@ func TestInPlaceStalledReaderAfterHandover(t *testing.T) {
 			case "sync":
 				source := newWorld(t, 1, servedSize, older, nil)
 				source.primary()
-				_, err := s.FullSync(t.Context(), &engineSource{e: source.e}, nil, 0, servedSize, func(SyncProgress) {})
+				_, err := s.FullSync(t.Context(), asked(&engineSource{e: source.e}), nil, 0, servedSize, func(SyncProgress) {})
 				must(t, err)
 			case "detach":
 				must(t, errors.Join(s.Close(), s.disk.Close()))

@@ -87,7 +87,7 @@ func TestMemoryBound(t *testing.T) {
 	chain, err := logfile.OpenChain(&packedLogs{FS: null, dir: t.TempDir()}, "/log")
 	must(t, err)
 	from := logfile.Position{Log: name(1, "a")}
-	cfg := EngineConfig{Resource: "r", Host: "a", Disk: disk, Chain: chain, Size: size, Journal: &memCheckpointer{pos: from},
+	cfg := EngineConfig{Resource: "r", Host: "a", Disk: disk, Chain: chain, Size: size, Positions: &memCheckpointer{pos: from},
 		Log: slog.New(slog.DiscardHandler), IndexLimit: limit, WritebackAge: time.Hour, WritebackBytes: 1 << 40, CloseTimeout: time.Hour}
 	e, err := OpenEngine(context.Background(), cfg, from, 0)
 	must(t, err)

@@ -15,7 +15,7 @@ import (
 
 // mutant is a file layer with one deliberate fault, for negative controls. It acts like an engine that breaks a rule.
 type mutant struct {
-	journal      func(*memCheckpointer) Journal
+	journal      func(*memCheckpointer) PositionStore
 	announceLate bool // the gap is announced only after writes have bypassed the log
 
 	lazy   string      // prefix of the path of files whose syncs do nothing

@@ -73,7 +73,7 @@ func TestHookRunsBeforeOverwrite(t *testing.T) {
 		{"full sync", disk.ByFullSync, func(t *testing.T, w *world) error {
 			src := newWorld(t, 2, size, append(make([]byte, sourceZeros), bytes.Repeat([]byte{9}, size-sourceZeros)...), nil)
 			src.primary()
-			_, err := w.e.FullSync(t.Context(), &engineSource{e: src.e}, nil, 0, size, func(SyncProgress) {})
+			_, err := w.e.FullSync(t.Context(), asked(&engineSource{e: src.e}), nil, 0, size, func(SyncProgress) {})
 			return err
 		}},
 		{"growth", disk.ByGrowth, func(t *testing.T, w *world) error {

@@ -33,7 +33,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.syncReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: cfg.Disk}
 	e.warmBytes = min(cmp.Or(pagecache.Window(cfg.PageCache), maxWarmBytes), maxWarmBytes)
 	e.diskWriter = disk.NewWriter(disk.WriterConfig{
-		Disk: cfg.Disk, Regions: cfg.Written, Fingerprint: cfg.Evidence, BeforeOverwrite: beforeOverwrite,
+		Disk: cfg.Disk, Regions: cfg.Changes, Fingerprint: cfg.Fingerprint, BeforeOverwrite: beforeOverwrite,
 		Size:     e.Size,
 		Unlogged: func() bool { return e.inMode(Draining, Bypassing) },
 		Dirty:    func() bool { return e.wb.HasDirtyZone() },
@@ -41,11 +41,11 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	})
 	e.diskWriter.TrackEmpty(cfg.Empty, from, dirtyEnd, e.rep.Log)
 	e.wb = writeback.New(e.ctx, writeback.Config{
-		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Checkpointer: cfg.Journal, Lineage: cfg.Lineage,
+		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Checkpointer: cfg.Positions, Lineage: cfg.Lineage,
 		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
 		Batch:         cfg.WritebackAge == DefaultEngineConfig().WritebackAge,
 		RetryMax:      cfg.RetryMax,
-		FreezeTimeout: cfg.HoldPatience, FullTimeout: cfg.FullPatience, FailureTimeout: cfg.failureTimeout(),
+		FreezeTimeout: cfg.HoldTimeout, FullTimeout: cfg.DiskErrorTimeout, FailureTimeout: cfg.failureTimeout(),
 		LogFailed: func(w *logfile.Writer, err error) error { return e.logging.Fail(w, err) },
 		LogFull:   func() bool { full, _ := e.logging.Failure(); return full },
 		Primary:   func() bool { return !e.inMode(Idle, Replaying) },
@@ -78,7 +78,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 		Confirm: e.confirm, Lineage: cfg.Lineage,
 		Host: cfg.Host, Now: cfg.Now, MaxRecord: cfg.MaxRecord, LogFill: cfg.LogFill, ZeroesAsWrites: cfg.ZeroesAsWrites,
 		SyncAlways: cfg.Durability == DurabilityAlways, SyncNever: cfg.Durability == DurabilityNone, SyncInterval: cfg.SyncInterval,
-		RotateTimeout: cfg.RotateTimeout, DirectTimeout: cfg.DirectPatience, FullFails: cfg.FullFails, Granule: cfg.FullSync.Fine,
+		RotateTimeout: cfg.RotateTimeout, DirectTimeout: cfg.BypassTimeout, FullFails: cfg.FullFails, Granule: cfg.FullSync.Fine,
 		Timeout:    e.gracePeriod,
 		Size:       e.Size,
 		CheckRange: e.checkRange,

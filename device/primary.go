@@ -148,7 +148,7 @@ var ErrDirect = report.ErrDirect
 // log takes their writes, and then wait. announce must publish durably that log name follows a gap. Then the position
 // moves to the start of name, which must not exist or be empty, and requests go to the disk.
 //
-// If a step fails, writers wait (EngineConfig.DirectPatience), and the caller may call StartBypass again, or
+// If a step fails, writers wait (EngineConfig.BypassTimeout), and the caller may call StartBypass again, or
 // StartLogging for another log. StartLogging(name) ends emergency mode.
 func (e *Engine) StartBypass(ctx context.Context, name logfile.Name, announce func() error) error {
 	e.ctl.Lock()

@@ -38,7 +38,7 @@ func newPairOf(t *testing.T, size int64) *pair {
 	open := func(host string) *world {
 		state := crashfs.New(1)
 		tune := func(c *EngineConfig) {
-			at, _ := c.Journal.(*memCheckpointer).get()
+			at, _ := c.Positions.(*memCheckpointer).get()
 			c.Lineage = lineage.Open(lineage.Store{FS: state, Path: "/state/local/lineage"}, c.Chain, at.Log, at.Offset > 0)
 			if at.Log == name(1, "a") {
 				c.Lineage.Expect(at.Log, lineage.Link{})

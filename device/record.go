@@ -12,7 +12,7 @@ import (
 
 // Recorded returns the number of the first log from which on all writes are tracked in regions, and the same for
 // granules. A number is 0 if that kind of tracking is not in use. Recorded does not block.
-func (e *Engine) Recorded() (regions, granules int) { return e.cfg.Written.Coverage() }
+func (e *Engine) Recorded() (regions, granules int) { return e.cfg.Changes.Coverage() }
 
 // RecordFrom records the writes of the logs from number first on in granules, durably, and all further writes until
 // ForgetGaps. logsUpTo returns these logs of the history, newest first. A log that is gone counts in whole regions.
@@ -25,7 +25,7 @@ func (e *Engine) RecordFrom(ctx context.Context, first int, logsUpTo func(last l
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.ctx, cancel)()
-	return e.cfg.Written.ExtendBitmap(first, func(m *DirtyBitmap, covered int) error {
+	return e.cfg.Changes.ExtendBitmap(first, func(m *DirtyBitmap, covered int) error {
 		end := e.idx.End() // writeback has not begun with a later record
 		logs, err := logsUpTo(end.Log)
 		if err != nil {
@@ -41,14 +41,14 @@ func (e *Engine) RecordFrom(ctx context.Context, first int, logsUpTo func(last l
 			}
 		}
 		applied, _ := e.wb.Position()
-		return scanParts(ctx, e.cfg.Chain, e.cfg.Written, applied.Log.Seq, e.diskWriter.AddBypassed, m, parts)
+		return scanParts(ctx, e.cfg.Chain, e.cfg.Changes, applied.Log.Seq, e.diskWriter.AddBypassed, m, parts)
 	})
 }
 
 // RecordedBytes returns how many bytes of the disk the logs from number first on may have changed.
 func (e *Engine) RecordedBytes(first int) (int64, error) {
 	m := NewDirtyBitmap(e.Size(), e.cfg.FullSync.Fine)
-	if err := e.cfg.Written.AddSince(disk.InLog, first, m); err != nil {
+	if err := e.cfg.Changes.AddSince(disk.InLog, first, m); err != nil {
 		return 0, err
 	}
 	return m.Bytes(), nil

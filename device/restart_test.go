@@ -306,7 +306,7 @@ func TestUnsyncedLogIsNotFull(t *testing.T) {
 func TestFlushWaitsForNextLog(t *testing.T) {
 	failed := make(chan struct{}, 1)
 	w := newWorld(t, 6, 64<<10, nil, func(c *EngineConfig) {
-		c.Durability, c.DirectPatience = DurabilityNone, time.Minute
+		c.Durability, c.BypassTimeout = DurabilityNone, time.Minute
 		c.Events = func(e Event) {
 			if e.Kind == EventLogError {
 				failed <- struct{}{}
@@ -336,7 +336,7 @@ func TestOnlyFullFails(t *testing.T) {
 		t.Run(fmt.Sprint("full ", full), func(t *testing.T) {
 			failed := make(chan struct{}, 2)
 			w := newWorld(t, 6, 64<<10, nil, func(c *EngineConfig) {
-				c.DirectPatience, c.FullFails = time.Minute, true
+				c.BypassTimeout, c.FullFails = time.Minute, true
 				c.Events = func(e Event) {
 					if e.Kind == EventLogError {
 						failed <- struct{}{}

@@ -28,13 +28,13 @@ func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
 // connectScrubSums lets the checksum store see each position of the disk. It returns the hook that tells it of unlogged
 // writes and then calls next, which may be nil.
 func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
-	if e.cfg.Agreed == nil {
+	if e.cfg.ScrubSums == nil {
 		return next
 	}
-	e.cfg.Journal = scrubSumsCheckpointer{e.cfg.Journal, e}
+	e.cfg.Positions = scrubSumsCheckpointer{e.cfg.Positions, e}
 	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) error {
 		if why == disk.ByEmergency || why == disk.ByFullSync {
-			e.cfg.Agreed.WritingUnlogged(ranges)
+			e.cfg.ScrubSums.WritingUnlogged(ranges)
 		}
 		if next == nil {
 			return nil
@@ -45,7 +45,7 @@ func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
 
 // attachScrubSums is called when the parts exist, and before they run.
 func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
-	if l := e.cfg.Agreed; l != nil {
+	if l := e.cfg.ScrubSums; l != nil {
 		l.Attach(scrubSumsDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), e.cfg.Empty.Unlogged || e.cfg.Empty.Replaced)
 	}
 }
@@ -53,34 +53,34 @@ func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
 // noteIdle saves the times of the image files with the scrub checksums, unless writeback has yet to finish a dirty
 // zone.
 func (e *Engine) noteIdle(offset, dirtyEnd int64) {
-	if l := e.cfg.Agreed; l != nil && dirtyEnd <= offset {
+	if l := e.cfg.ScrubSums; l != nil && dirtyEnd <= offset {
 		l.Idle()
 	}
 }
 
 // detachScrubSums is called when nothing writes to the disk. clean: the disk has everything.
 func (e *Engine) detachScrubSums(clean bool) {
-	if l := e.cfg.Agreed; l != nil {
+	if l := e.cfg.ScrubSums; l != nil {
 		l.Detach(clean)
 	}
 }
 
 // scrubSumsCheckpointer lets the checksum store save the changed ranges before a position is published.
 type scrubSumsCheckpointer struct {
-	Journal
+	PositionStore
 	e *Engine
 }
 
 func (j scrubSumsCheckpointer) Dirty(log logfile.Name, min, end int64) error {
-	j.e.cfg.Agreed.Move(j.e.onBranch(log, end))
-	return j.Journal.Dirty(log, min, end)
+	j.e.cfg.ScrubSums.Move(j.e.onBranch(log, end))
+	return j.PositionStore.Dirty(log, min, end)
 }
 
 func (j scrubSumsCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
-	j.e.cfg.Agreed.Move(j.e.onBranch(log, end))
-	j.e.cfg.Agreed.Settle()
+	j.e.cfg.ScrubSums.Move(j.e.onBranch(log, end))
+	j.e.cfg.ScrubSums.Settle()
 	j.e.noteIdle(min, end)
-	return j.Journal.Checkpoint(log, min, end)
+	return j.PositionStore.Checkpoint(log, min, end)
 }
 
 // scrubSumsDisk is the scrubsums.Disk of an engine.
@@ -121,7 +121,7 @@ func (c presentContent) Extent(off, end int64) (length int64, zero bool, err err
 
 // syncSource returns the device as the resync of another member reads it.
 func (e *Engine) syncSource(ctx context.Context) syncer.Content {
-	checked := e.cfg.Agreed.CheckDevice(ctx, presentContent{e})
+	checked := e.cfg.ScrubSums.CheckDevice(ctx, presentContent{e})
 	return syncer.Content{
 		ReadAt:        checked.ReadAt,
 		FindBadBlocks: e.findBadBlocks,

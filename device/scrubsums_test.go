@@ -35,7 +35,7 @@ func newAgreedWorld(t *testing.T) *agreedWorld {
 	w.tune = func(c *EngineConfig) {
 		lazyWriteback(c)
 		c.Snapshots = store
-		c.Agreed = w.scrubSums
+		c.ScrubSums = w.scrubSums
 		c.AtMark = func(token string) (snapshot.Spec, bool) { return snapshot.Spec{Name: token}, true }
 	}
 	w.open()

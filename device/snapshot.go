@@ -46,7 +46,7 @@ func (e *Engine) attachSnapshots(at snapshot.Zone, next disk.Hook) (disk.Hook, e
 	if err := store.Attach(e.disk.ForSnapshots(&e.readRepairer), at); err != nil {
 		return nil, err
 	}
-	e.cfg.Journal = snapshotCheckpointer{e.cfg.Journal, store}
+	e.cfg.Positions = snapshotCheckpointer{e.cfg.Positions, store}
 	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) (err error) {
 		switch why {
 		case disk.ByWriteback:
@@ -73,14 +73,14 @@ func (e *Engine) detachSnapshots() {
 
 // snapshotCheckpointer lets the snapshot store record each position of the disk before it is published.
 type snapshotCheckpointer struct {
-	Journal
+	PositionStore
 	store *snapshot.Store
 }
 
 func (j snapshotCheckpointer) Dirty(log logfile.Name, min, end int64) error {
-	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.Journal.Dirty(log, min, end) })
+	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.PositionStore.Dirty(log, min, end) })
 }
 
 func (j snapshotCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
-	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.Journal.Checkpoint(log, min, end) })
+	return j.store.Move(snapshot.Zone{Log: log, Min: min, End: end}, func() error { return j.PositionStore.Checkpoint(log, min, end) })
 }

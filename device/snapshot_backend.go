@@ -11,7 +11,7 @@ import (
 	"mars/internal/storage/snapshot"
 )
 
-// This part of the package makes a snapshot the backend of a block device, for all front ends.
+// This file makes a snapshot the backend of a block device, for all front ends.
 //
 // # Guarantees
 //

@@ -105,7 +105,7 @@ func TestSnapshotsAndUnloggedWrites(t *testing.T) {
 	syncFrom := func(t *testing.T, w *world, from int64) {
 		src := newWorld(t, 2, w.e.Size(), bytes.Repeat([]byte{9}, int(w.e.Size())), nil)
 		src.primary()
-		_, err := w.e.FullSync(t.Context(), &engineSource{e: src.e}, nil, from, w.e.Size(), func(SyncProgress) {})
+		_, err := w.e.FullSync(t.Context(), asked(&engineSource{e: src.e}), nil, from, w.e.Size(), func(SyncProgress) {})
 		must(t, err)
 	}
 	for _, c := range []struct {

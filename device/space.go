@@ -5,6 +5,7 @@ import (
 
 	"mars/device/nbd"
 	"mars/internal/format/volume"
+	"mars/internal/sys/inplace"
 	"mars/logfile"
 )
 
@@ -12,6 +13,7 @@ import (
 // The methods that it adds to a backend do not block.
 type Space interface {
 	nbd.SparseBackend
+	inplace.Locator
 	// HoldBack is that of nbd.PacedBackend.
 	HoldBack(op *nbd.Op) time.Duration
 	// Layout returns the present layout of the volumes.

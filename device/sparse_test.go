@@ -42,7 +42,7 @@ func engineIn(t testing.TB, fsys vfs.FS, path string, size int64, tune func(*Eng
 	chain, err := logfile.OpenChain(vfs.OS, filepath.Join(dir, "log"))
 	must(t, err)
 	jour := &memCheckpointer{pos: logfile.Position{Log: name(1, "a")}}
-	cfg := EngineConfig{Resource: "r", Host: "a", Disk: disk, Chain: chain, Size: size, Journal: jour,
+	cfg := EngineConfig{Resource: "r", Host: "a", Disk: disk, Chain: chain, Size: size, Positions: jour,
 		Log: slog.New(slog.DiscardHandler), WritebackAge: time.Hour}
 	if tune != nil {
 		tune(&cfg)

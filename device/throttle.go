@@ -18,9 +18,9 @@ type Throttle struct {
 	RateKB       int64 // KiB/s that are left for large writes at EndPercent
 }
 
-// MaxThrottle is the longest delay of the answer to a write, however many writes are in flight. It is shorter than the
+// maxThrottle is the longest delay of the answer to a write, however many writes are in flight. It is shorter than the
 // time that clients get to finish when their connection ends, and much shorter than the request timeout of the kernel.
-const MaxThrottle = 500 * time.Millisecond
+const maxThrottle = 500 * time.Millisecond
 
 // Sizes up to which writes are not delayed, in bytes: at StartPercent, and from EndPercent on.
 const (
@@ -52,7 +52,7 @@ func (t Throttle) delay(used float64, bytes int64, pending time.Duration) time.D
 		return 0
 	}
 	cost := part * float64(bytes) / float64(t.RateKB<<10)
-	return min(max(0, pending)+time.Duration(cost*float64(time.Second)), MaxThrottle)
+	return min(max(0, pending)+time.Duration(cost*float64(time.Second)), maxThrottle)
 }
 
 // throttler is the state of the throttle of one device.

@@ -34,8 +34,8 @@ func TestThrottleHold(t *testing.T) {
 		{"beyond the end", on, 100, 1000 << 10, 0, 100 * time.Millisecond},
 		{"behind others", on, 90, 1000 << 10, 150 * time.Millisecond, 250 * time.Millisecond},
 		{"behind others that are long answered", on, 90, 1000 << 10, -time.Hour, 100 * time.Millisecond},
-		{"behind many others", on, 90, 1000 << 10, MaxThrottle, MaxThrottle},
-		{"a huge one", on, 90, 1 << 30, 0, MaxThrottle},
+		{"behind many others", on, 90, 1000 << 10, maxThrottle, maxThrottle},
+		{"a huge one", on, 90, 1 << 30, 0, maxThrottle},
 	} {
 		if got := tc.t.delay(tc.used, tc.bytes, tc.owed); got != tc.want {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)
@@ -48,7 +48,7 @@ func TestThrottleHold(t *testing.T) {
 	}
 }
 
-// Throttled large writes are delayed and succeed, even if their delays together exceed MaxThrottle. Small writes and
+// Throttled large writes are delayed and succeed, even if their delays together exceed maxThrottle. Small writes and
 // TRIM are not delayed.
 func TestThrottle(t *testing.T) {
 	const part = 64 << 10
@@ -87,8 +87,8 @@ func TestThrottle(t *testing.T) {
 	if took := burst(3); took < 290*time.Millisecond { // 100 ms each
 		t.Errorf("3 large writes took %v, want 100 ms for each", took)
 	}
-	if took := burst(16); took < MaxThrottle-10*time.Millisecond {
-		t.Errorf("16 large writes took %v, want about %v", took, MaxThrottle)
+	if took := burst(16); took < maxThrottle-10*time.Millisecond {
+		t.Errorf("16 large writes took %v, want about %v", took, maxThrottle)
 	}
 	for _, op := range []nbd.Op{{Kind: nbd.OpWrite, Len: 512}, {Kind: nbd.OpTrim, Len: 1 << 20}} {
 		if d := w.e.HoldBack(&op); d != 0 {

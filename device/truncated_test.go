@@ -58,7 +58,7 @@ func TestResumedSyncRepairsLostPart(t *testing.T) {
 	e.DiskSize()
 	must(t, os.Truncate(path, size))
 	e.DiskSize()
-	_, err := e.FullSync(t.Context(), &engineSource{e: src}, nil, size*3/4, size, func(SyncProgress) {})
+	_, err := e.FullSync(t.Context(), asked(&engineSource{e: src}), nil, size*3/4, size, func(SyncProgress) {})
 	must(t, err)
 	got := make([]byte, len(data))
 	must(t, e.ReadAt(got, size/2))

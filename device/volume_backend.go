@@ -11,7 +11,7 @@ import (
 	"mars/internal/sys/inplace"
 )
 
-// This part of the package makes one volume of an address space the backend of a block device, for all front ends.
+// This file makes one volume of an address space the backend of a block device, for all front ends.
 //
 // The volumes of a resource share the backend below them, so their writes have one order, and a sync of one covers all.
 
@@ -129,29 +129,29 @@ func (b *volumeBackend) Prefetch(off, length int64) error {
 	return b.each(off, length, func(p volume.Piece) (bool, error) { return false, b.SparseBackend.Prefetch(p.Addr, p.Len) })
 }
 
-// Paced is a volume as a request.PacedBackend.
-type Paced struct {
+// paced is a volume as a request.PacedBackend.
+type paced struct {
 	*volumeBackend
 	Pace func(*request.Op) time.Duration // must not depend on the offset
 }
 
 // HoldBack returns the result of Pace.
-func (p Paced) HoldBack(op *request.Op) time.Duration { return p.Pace(op) }
+func (p paced) HoldBack(op *request.Op) time.Duration { return p.Pace(op) }
 
-// BitmapSpace is an address space with dirty bitmaps.
-type BitmapSpace interface {
+// bitmapSpace is an address space with dirty bitmaps.
+type bitmapSpace interface {
 	request.SparseBackend
 	request.BitmapBackend
 }
 
-// WithBitmaps returns the backend of a volume in an address space that has dirty bitmaps.
-func WithBitmaps(space BitmapSpace, name string, layout func() volume.Layout) BitmapSpace {
+// withBitmaps returns the backend of a volume in an address space that has dirty bitmaps.
+func withBitmaps(space bitmapSpace, name string, layout func() volume.Layout) bitmapSpace {
 	return bitmaps{NewVolumeBackend(space, name, layout), space}
 }
 
 type bitmaps struct {
 	*volumeBackend
-	space BitmapSpace
+	space bitmapSpace
 }
 
 func (b bitmaps) Bitmaps() []string { return b.space.Bitmaps() }

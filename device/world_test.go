@@ -151,17 +151,17 @@ func (w *world) at(fs *crashfs.FS, jour *memCheckpointer) *world {
 
 func (w *world) config() EngineConfig {
 	cfg := EngineConfig{
-		Resource: "r", Host: w.host, Disk: w.disk, Chain: w.chain, Size: w.size, Journal: w.jour,
+		Resource: "r", Host: w.host, Disk: w.disk, Chain: w.chain, Size: w.size, Positions: w.jour,
 		Log:          slog.New(slog.DiscardHandler),
 		WritebackAge: 2 * time.Millisecond, SyncInterval: time.Millisecond,
 		RetryMin: time.Millisecond, RetryMax: 4 * time.Millisecond, RepairInterval: 2 * time.Millisecond,
 	}
 	at, end := w.jour.get()
 	if w.m != nil && w.m.journal != nil {
-		cfg.Journal = w.m.journal(w.jour)
+		cfg.Positions = w.m.journal(w.jour)
 	}
-	cfg.Written = OpenRegionTracker(w.files(), writtenPath, w.size, testRegion, logfile.Position{Log: at.Log, Offset: end}, nil)
-	cfg.Evidence = OpenEvidence(w.files(), fingerprintPath, at, end)
+	cfg.Changes = OpenChangeTracker(w.files(), writtenPath, w.size, testRegion, logfile.Position{Log: at.Log, Offset: end}, nil)
+	cfg.Fingerprint = OpenEvidence(w.files(), fingerprintPath, at, end)
 	cfg.Empty = emptymap.Owner{FS: w.files(), Path: emptyPath}
 	if w.tune != nil {
 		w.tune(&cfg)

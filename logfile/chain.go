@@ -186,7 +186,7 @@ func (c *Chain) path(name Name) string { return filepath.Join(c.dir, name.String
 // entry returns the chainFile of name, and makes it if needed. c.mu is held.
 func (c *Chain) entry(name Name) (*chainFile, error) {
 	if c.closed {
-		return nil, fmt.Errorf("log chain %s: %w", c.dir, ErrClosed)
+		return nil, fmt.Errorf("log chain %s: %w", c.dir, errClosed)
 	}
 	c.used[name] = true
 	f := c.files[name]
@@ -372,10 +372,10 @@ func (c *Chain) checkNoWriter(name Name, verb string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return fmt.Errorf("%s %s: log chain %s: %w", verb, name, c.dir, ErrClosed)
+		return fmt.Errorf("%s %s: log chain %s: %w", verb, name, c.dir, errClosed)
 	}
 	if f := c.files[name]; f != nil && f.writer != nil {
-		return fmt.Errorf("%s %s: %w", verb, name, ErrInUse)
+		return fmt.Errorf("%s %s: %w", verb, name, errInUse)
 	}
 	return nil
 }
@@ -492,7 +492,7 @@ func (c *Chain) Wait(ctx context.Context, name Name, beyond int64) (durable int6
 		durable, sealed = f.progress()
 		switch {
 		case c.closed:
-			err = fmt.Errorf("wait for %s: %w", name, ErrClosed)
+			err = fmt.Errorf("wait for %s: %w", name, errClosed)
 		case f.removed:
 			err = fmt.Errorf("wait for %s: removed: %w", name, fs.ErrNotExist)
 		}
@@ -561,13 +561,13 @@ func (c *Chain) Remove(name Name) error {
 	return nil
 }
 
-// Close ends all calls of Wait with ErrClosed, and closes the files. Writers must be closed by their owners; Readers
+// Close ends all calls of Wait with errClosed, and closes the files. Writers must be closed by their owners; Readers
 // keep their files until their own Close.
 func (c *Chain) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return fmt.Errorf("close log chain %s: %w", c.dir, ErrClosed)
+		return fmt.Errorf("close log chain %s: %w", c.dir, errClosed)
 	}
 	c.closed = true
 	for _, f := range c.files {

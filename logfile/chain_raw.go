@@ -12,14 +12,14 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// AppendRaw appends a fetched piece of a logfile. If off is not the local size, it returns an *OffsetError with that
+// AppendRaw appends a fetched piece of a logfile. If off is not the local size, it returns an *offsetError with that
 // size. At offset 0 it creates a missing file. It also replaces a tombstone: the caller has decided that the file is
 // needed. After a failed write the file is as before, if the disk allows that.
 func (c *Chain) AppendRaw(name Name, off int64, p []byte) error {
 	f, err := c.acquire(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if off != 0 {
-			return &OffsetError{Log: name, Offset: off, Have: 0}
+			return &offsetError{Log: name, Offset: off, Have: 0}
 		}
 		f, err = c.createRaw(name)
 	}
@@ -40,7 +40,7 @@ func (c *Chain) AppendRaw(name Name, off int64, p []byte) error {
 	}
 	have := f.size.Load()
 	if off != have {
-		return &OffsetError{Log: name, Offset: off, Have: have}
+		return &offsetError{Log: name, Offset: off, Have: have}
 	}
 	if len(p) == 0 {
 		return nil
@@ -68,10 +68,10 @@ func (c *Chain) createRaw(name Name) (*chainFile, error) {
 	c.createMu.Lock()
 	defer c.createMu.Unlock()
 	file, err := createFile(c.fs, c.dir, name)
-	if err != nil && !errors.Is(err, ErrNotEmpty) {
+	if err != nil && !errors.Is(err, errNotEmpty) {
 		return nil, err
 	}
-	// ErrNotEmpty: another caller has created it meanwhile.
+	// errNotEmpty: another caller has created it meanwhile.
 	if err == nil {
 		c.tail.Drop(name) // an append may have ended after the removal of an earlier file
 		if err := file.Close(); err != nil {
@@ -87,7 +87,7 @@ func (c *Chain) checkWritable(f *chainFile, verb string) error {
 	defer c.mu.Unlock()
 	switch {
 	case f.writer != nil:
-		return fmt.Errorf("%s %s: %w", verb, f.name, ErrInUse)
+		return fmt.Errorf("%s %s: %w", verb, f.name, errInUse)
 	case f.removed:
 		return fmt.Errorf("%s %s: removed: %w", verb, f.name, os.ErrNotExist)
 	}
@@ -103,7 +103,7 @@ func (c *Chain) SyncRaw(name Name) (durable int64, err error) {
 	}
 	defer c.release(f)
 	if w := c.writerOf(f); w != nil {
-		return 0, fmt.Errorf("sync %s: %w", name, ErrInUse)
+		return 0, fmt.Errorf("sync %s: %w", name, errInUse)
 	}
 	return c.sync(f)
 }
@@ -268,7 +268,7 @@ func (c *Chain) Truncate(name Name, size int64) error {
 // Reader accepts. Restore never shortens a file.
 func (c *Chain) Restore(name Name, size int64) error {
 	if err := c.AppendRaw(name, 0, nil); err != nil {
-		if _, ok := errors.AsType[*OffsetError](err); !ok {
+		if _, ok := errors.AsType[*offsetError](err); !ok {
 			return err
 		}
 	}

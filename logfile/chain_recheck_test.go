@@ -67,7 +67,7 @@ func TestRecheck(t *testing.T) {
 	w, err := c.Create(testName, WriterOptions{})
 	must(t, err)
 	defer w.Close()
-	if changed, err := c.Recheck(testName); changed || !errors.Is(err, ErrInUse) {
+	if changed, err := c.Recheck(testName); changed || !errors.Is(err, errInUse) {
 		t.Errorf("Recheck with an open Writer: changed %v, %v, want ErrInUse", changed, err)
 	}
 }

@@ -43,7 +43,7 @@ func TestRemovedLog(t *testing.T) {
 				t.Errorf("read %q, %v", buf, err)
 			}
 
-			if err := c.PutBack(testName); !errors.Is(err, ErrInUse) {
+			if err := c.PutBack(testName); !errors.Is(err, errInUse) {
 				t.Errorf("PutBack with an open Writer: %v, want ErrInUse", err)
 			}
 			release, err := c.Hold(testName)

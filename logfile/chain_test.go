@@ -27,7 +27,7 @@ func newChain(t testing.TB) (*Chain, *faultFS, string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := c.Close(); err != nil && !errors.Is(err, ErrClosed) {
+		if err := c.Close(); err != nil && !errors.Is(err, errClosed) {
 			t.Error(err)
 		}
 		if n := fsys.count(&fsys.open); n != 0 && !t.Failed() {
@@ -105,7 +105,7 @@ func TestChainWriter(t *testing.T) {
 		"remove":   c.Remove(testName),
 		"sync":     errOf(c.SyncRaw(testName)),
 	} {
-		if !errors.Is(err, ErrInUse) {
+		if !errors.Is(err, errInUse) {
 			t.Errorf("%s with an open Writer: %v, want ErrInUse", what, err)
 		}
 	}
@@ -125,7 +125,7 @@ func TestChainWriter(t *testing.T) {
 	if fsys.count(&fsys.syncs) != before {
 		t.Error("a durable file was synced again")
 	}
-	if _, err := c.Create(testName, WriterOptions{}); !errors.Is(err, ErrNotEmpty) {
+	if _, err := c.Create(testName, WriterOptions{}); !errors.Is(err, errNotEmpty) {
 		t.Errorf("Create of an existing log with records: %v, want ErrNotEmpty", err)
 	}
 	must(t, c.Remove(testName))
@@ -191,14 +191,14 @@ func TestChainRewrite(t *testing.T) {
 	wantInt(t, "durable", durable, err, int64(len(log)))
 }
 
-// AppendRaw accepts pieces of any size that continue the log, and refuses others with an OffsetError. A tombstone is
+// AppendRaw accepts pieces of any size that continue the log, and refuses others with an offsetError. A tombstone is
 // replaced by the new log.
 func TestChainRaw(t *testing.T) {
 	c, fsys, dir := newChain(t)
 	log, recs := bigLog(t, 200_000)
 	path := filepath.Join(dir, testName.String())
 
-	var off *OffsetError
+	var off *offsetError
 	if err := c.AppendRaw(testName, 10, log); !errors.As(err, &off) || off.Have != 0 {
 		t.Fatalf("AppendRaw at 10 of a missing log: %v, want an OffsetError", err)
 	}
@@ -264,7 +264,7 @@ func TestChainRawFailures(t *testing.T) {
 	fsys.set(func() { fsys.trunc = func(int64) error { return syscall.EIO } })
 	must(t, func() error { c.AppendRaw(testName, 1000, piece); return nil }())
 	fsys.set(func() { fsys.write, fsys.trunc = nil, nil })
-	var off *OffsetError
+	var off *offsetError
 	if err := c.AppendRaw(testName, 1000, piece); !errors.As(err, &off) || off.Have != 1400 {
 		t.Errorf("after a failed truncation the size is not 1400: %v", err)
 	}
@@ -424,9 +424,9 @@ func TestChainWait(t *testing.T) {
 	ch = wait(t.Context(), last, 10)
 	parked(last)
 	must(t, c.Close())
-	expect(ch, waited{10, false, ErrClosed})
-	expect(wait(t.Context(), last, 0), waited{0, false, ErrClosed})
-	if err := c.Close(); !errors.Is(err, ErrClosed) {
+	expect(ch, waited{10, false, errClosed})
+	expect(wait(t.Context(), last, 0), waited{0, false, errClosed})
+	if err := c.Close(); !errors.Is(err, errClosed) {
 		t.Errorf("second Close: %v, want ErrClosed", err)
 	}
 }

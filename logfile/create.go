@@ -36,7 +36,7 @@ func createFile(fsys vfs.FS, dir string, name Name) (vfs.File, error) {
 	switch {
 	case err != nil:
 	case size != 0:
-		err = fmt.Errorf("%d bytes from an earlier run; take the next serial number: %w", size, ErrNotEmpty)
+		err = fmt.Errorf("%d bytes from an earlier run; take the next serial number: %w", size, errNotEmpty)
 	default:
 		if err = f.Datasync(); err == nil {
 			err = fsys.SyncDir(dir)

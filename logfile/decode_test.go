@@ -406,7 +406,7 @@ func TestNames(t *testing.T) {
 		Strict.String(): "strict", Compat.String(): "compat", Lenient.String(): "lenient", Mode(9).String(): "mode(9)",
 		CodeUnknown.String(): "unknown", CodeWrite.String(): "write", CodeOld.String(): "old", CodeDiscard.String(): "discard",
 		CodeZeroes.String(): "zeroes", Code(-1).String(): "code(0xffff)",
-		Flags(0).String(): "none", (DigestCRC32C | CompressLZ4).String(): "crc32c+lz4", Flags(0x8004).String(): "crc32c+0x8000",
+		flags(0).String(): "none", (DigestCRC32C | CompressLZ4).String(): "crc32c+lz4", flags(0x8004).String(): "crc32c+0x8000",
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -233,7 +233,7 @@ func (r testRecord) check(t testing.TB, got Record) {
 	if !bytes.Equal(got.Data, r.payload) {
 		t.Errorf("record %d: payload differs (%d bytes, want %d)", r.seq, len(got.Data), len(r.payload))
 	}
-	if got.Sealed != r.seal || got.Digest != Flags(r.digest) {
-		t.Errorf("record %d: sealed %v digest %v, want %v %v", r.seq, got.Sealed, got.Digest, r.seal, Flags(r.digest))
+	if got.Sealed != r.seal || got.Digest != flags(r.digest) {
+		t.Errorf("record %d: sealed %v digest %v, want %v %v", r.seq, got.Sealed, got.Digest, r.seal, flags(r.digest))
 	}
 }

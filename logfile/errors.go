@@ -9,14 +9,14 @@ import (
 
 // Sentinels. Errors that name a logfile wrap them.
 var (
-	// ErrClosed: the Writer or Chain has been closed.
-	ErrClosed = errors.New("closed")
-	// ErrNotEmpty: a logfile that was written by an earlier run is never appended to.
-	ErrNotEmpty = errors.New("logfile is not empty")
-	// ErrInUse: the operation is refused while a Writer is open on the file.
-	ErrInUse = errors.New("logfile is being written")
-	// ErrEntry: an Entry that cannot be made into a record.
-	ErrEntry = logrecord.ErrEntry
+	// errClosed: the Writer or Chain has been closed.
+	errClosed = errors.New("closed")
+	// errNotEmpty: a logfile that was written by an earlier run is never appended to.
+	errNotEmpty = errors.New("logfile is not empty")
+	// errInUse: the operation is refused while a Writer is open on the file.
+	errInUse = errors.New("logfile is being written")
+	// errEntry: an Entry that cannot be made into a record.
+	errEntry = logrecord.ErrEntry
 )
 
 // SyncError: an fdatasync has failed. The kernel may have dropped data that it could not write, so it is not known what
@@ -30,14 +30,14 @@ func (e *SyncError) Error() string { return fmt.Sprintf("sync %s: %v", e.At, e.E
 
 func (e *SyncError) Unwrap() error { return e.Err }
 
-// OffsetError is returned by Chain.AppendRaw when the piece does not continue the
+// offsetError is returned by Chain.AppendRaw when the piece does not continue the
 // local file; fetch again from Have.
-type OffsetError struct {
+type offsetError struct {
 	Log    Name
 	Offset int64 // of the piece
 	Have   int64 // local size
 }
 
-func (e *OffsetError) Error() string {
+func (e *offsetError) Error() string {
 	return fmt.Sprintf("append to %s at offset %d: local copy ends at %d; fetch from there", e.Log, e.Offset, e.Have)
 }

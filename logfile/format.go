@@ -13,7 +13,7 @@ type (
 	Name          = logrecord.Name
 	Position      = logrecord.Position
 	Code          = logrecord.Code
-	Flags         = logrecord.Flags
+	flags         = logrecord.Flags
 	Record        = logrecord.Record
 	Entry         = logrecord.Entry
 	Placed        = logrecord.Placed

@@ -27,7 +27,7 @@ var (
 )
 
 func goldenName(digest, compress uint16) string {
-	return filepath.Join("testdata", "golden", fmt.Sprintf("%v-%v.log", Flags(digest), Flags(compress)))
+	return filepath.Join("testdata", "golden", fmt.Sprintf("%v-%v.log", flags(digest), flags(compress)))
 }
 
 // goldenRecords returns the records of a golden file.
@@ -84,7 +84,7 @@ func TestGolden(t *testing.T) {
 					r.check(t, got[i])
 					if got[i].Compression != 0 {
 						packed++
-						if got[i].Compression != Flags(compress) || got[i].DataOffset != -1 {
+						if got[i].Compression != flags(compress) || got[i].DataOffset != -1 {
 							t.Errorf("record %d: compression %v, data at %d", i, got[i].Compression, got[i].DataOffset)
 						}
 					}
@@ -190,13 +190,13 @@ func TestDigestVectors(t *testing.T) {
 				continue
 			}
 			p := noise(rng, n)
-			sum, ok := logrecord.PayloadDigest(Flags(alg), p)
+			sum, ok := logrecord.PayloadDigest(flags(alg), p)
 			want, _ := testDigest(alg, p)
 			if alg == 0x01 {
 				want = logrecord.Fold(sum)
 			}
 			if !ok || logrecord.Fold(sum) != want {
-				t.Errorf("%v of %d bytes differs", Flags(alg), n)
+				t.Errorf("%v of %d bytes differs", flags(alg), n)
 			}
 			if alg == 0x04 {
 				// The Writer computes the checksum over several parts.

@@ -7,8 +7,8 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// This part of the package uses a log as evidence of which copy is correct: a copy is correct in a sector if it has the last
-// logged write to that sector.
+// This file uses a log as evidence of which copy is correct: a copy is correct in a sector if it has the last logged
+// write to that sector.
 
 // LastWriteSectorSize is the unit of a comparison, in bytes.
 const LastWriteSectorSize = 512

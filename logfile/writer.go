@@ -105,7 +105,7 @@ type appendCall struct {
 
 // Create opens a Writer on a new logfile in dir, or on an existing empty one. The
 // file has mode 0600 and its name is durable. A tombstone of the same name is
-// replaced; a file with content is refused with ErrNotEmpty.
+// replaced; a file with content is refused with errNotEmpty.
 func Create(dir string, name Name, opt WriterOptions) (*Writer, error) {
 	opt, err := opt.withDefaults()
 	if err != nil {
@@ -181,7 +181,7 @@ func (w *Writer) Err() error {
 // Append logs the entries, in order and without those of other callers between
 // them, and returns the log position after them once they are in the file (page
 // cache, not yet durable). The entries of all callers that wait go out in one
-// vectored write. Refusing a bad entry (ErrEntry) leaves everything as it was.
+// vectored write. Refusing a bad entry (errEntry) leaves everything as it was.
 func (w *Writer) Append(entries []Entry) (end int64, err error) {
 	for i := range entries {
 		if err := logrecord.CheckEntry(&entries[i]); err != nil {
@@ -238,7 +238,7 @@ func (w *Writer) checkOpen() error {
 		return w.err
 	}
 	if w.closed {
-		return fmt.Errorf("append to %s: %w", w.name, ErrClosed)
+		return fmt.Errorf("append to %s: %w", w.name, errClosed)
 	}
 	return nil
 }
@@ -421,12 +421,12 @@ func (w *Writer) leadSync() {
 }
 
 // Close waits for callers in flight, syncs and closes the file. It returns the
-// first failure of the Writer. Closing again returns ErrClosed.
+// first failure of the Writer. Closing again returns errClosed.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	if w.closed {
 		w.mu.Unlock()
-		return fmt.Errorf("close %s: %w", w.name, ErrClosed)
+		return fmt.Errorf("close %s: %w", w.name, errClosed)
 	}
 	w.closed = true
 	for w.writing {

@@ -134,7 +134,7 @@ func TestAppendRefusesBadEntries(t *testing.T) {
 		"zeroes of text": {Pos: 0, Code: CodeZeroes, Data: []byte("hello")},
 		"discard wraps":  {Pos: 1 << 62, Code: CodeDiscard, Data: RangePayload(1 << 62)},
 	} {
-		if _, err := w.Append([]Entry{good, e}); !errors.Is(err, ErrEntry) {
+		if _, err := w.Append([]Entry{good, e}); !errors.Is(err, errEntry) {
 			t.Errorf("%s: %v, want ErrEntry", name, err)
 		}
 	}
@@ -203,7 +203,7 @@ func TestCreate(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err = create(name(1)); !errors.Is(err, ErrNotEmpty) {
+	if _, err = create(name(1)); !errors.Is(err, errNotEmpty) {
 		t.Errorf("Create of a log with records: %v, want ErrNotEmpty", err)
 	}
 	if len(readFile(t, path(name(1)))) != 85 {
@@ -463,7 +463,7 @@ func TestWriterClose(t *testing.T) {
 		defer w.mu.Unlock()
 		return w.closed
 	})
-	if _, err := w.Append([]Entry{write(0, []byte("x"))}); !errors.Is(err, ErrClosed) {
+	if _, err := w.Append([]Entry{write(0, []byte("x"))}); !errors.Is(err, errClosed) {
 		t.Errorf("Append during Close: %v, want ErrClosed", err)
 	}
 	close(g.open)
@@ -474,7 +474,7 @@ func TestWriterClose(t *testing.T) {
 	if d, err := w.Sync(); d != end || err != nil {
 		t.Errorf("Sync after Close: %d, %v; want %d", d, err, end)
 	}
-	if err := w.Close(); !errors.Is(err, ErrClosed) {
+	if err := w.Close(); !errors.Is(err, errClosed) {
 		t.Errorf("second Close: %v, want ErrClosed", err)
 	}
 	if fsys.count(&fsys.open) != 0 {

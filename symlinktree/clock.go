@@ -45,13 +45,13 @@ func (c *Clock) Now() Stamp {
 }
 
 // Observe makes all later stamps newer than s. A stamp that would set this clock more than MaxFuture
-// ahead of the real one is refused with ErrFuture and changes nothing.
+// ahead of the real one is refused with errFuture and changes nothing.
 func (c *Clock) Observe(s Stamp) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if limit := c.limit(); s > limit {
 		return fmt.Errorf("%w: %v is more than %d days ahead of the clock of this node; check the clocks",
-			ErrFuture, s, int(MaxFuture/(24*time.Hour)))
+			errFuture, s, int(MaxFuture/(24*time.Hour)))
 	}
 	c.last = max(c.last, s)
 	return nil

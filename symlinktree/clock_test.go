@@ -60,7 +60,7 @@ func TestClock(t *testing.T) {
 	}
 	before := c.Now()
 	limit := real.at + Stamp(MaxFuture)
-	if err := c.Observe(limit + 1); !errors.Is(err, ErrFuture) {
+	if err := c.Observe(limit + 1); !errors.Is(err, errFuture) {
 		t.Errorf("timestamp beyond MaxFuture: %v, want ErrFuture", err)
 	}
 	if s := c.Now(); s != before+1 {

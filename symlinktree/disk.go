@@ -113,12 +113,12 @@ func (r *rootDir) probeExpecting(name string, expect diskEntry) (diskEntry, erro
 		if !sameFile(before, after) {
 			continue
 		}
-		if ValidValue(value) != nil {
+		if validValue(value) != nil {
 			return diskEntry{kind: badLink}, nil
 		}
 		return diskEntry{kind: link, value: value, stamp: stampOf(after.ModTime())}, nil
 	}
-	return diskEntry{}, &fs.PathError{Op: "read", Path: name, Err: ErrContended}
+	return diskEntry{}, &fs.PathError{Op: "read", Path: name, Err: errContended}
 }
 
 // sameFile reports whether two Lstat results of one name show the same, unchanged file.
@@ -212,7 +212,7 @@ func (r *rootDir) undoExchange(name, tmp string, ours tempFile) error {
 		}
 		ours = edit
 	}
-	return ErrContended
+	return errContended
 }
 
 // tempFile tells a file from another one at the same name, also after a touch. A new link can have the inode of a
@@ -282,13 +282,13 @@ func (r *rootDir) makeDir(dir string) (made bool, err error) {
 			// MARS as a kernel module replaces empty directories by tombstones. They count as absent.
 			if v, err := r.fs.Readlink(name); err == nil && v != Deleted {
 				return false, &fs.PathError{Op: "mkdir", Path: name,
-					Err: fmt.Errorf("%w: it is a symlink to %.80q; remove it", ErrNotDirectory, v)}
+					Err: fmt.Errorf("%w: it is a symlink to %.80q; remove it", errNotDirectory, v)}
 			}
 			if err := r.fs.Remove(name); err != nil && !notThere(err) {
 				return false, err
 			}
 		case err == nil:
-			return false, &fs.PathError{Op: "mkdir", Path: name, Err: ErrNotDirectory}
+			return false, &fs.PathError{Op: "mkdir", Path: name, Err: errNotDirectory}
 		case !notThere(err):
 			return false, err
 		}
@@ -299,7 +299,7 @@ func (r *rootDir) makeDir(dir string) (made bool, err error) {
 			return false, err
 		}
 	}
-	return false, &fs.PathError{Op: "mkdir", Path: name, Err: ErrContended}
+	return false, &fs.PathError{Op: "mkdir", Path: name, Err: errContended}
 }
 
 // identity identifies a directory, whatever its name.
@@ -320,10 +320,10 @@ func identify(st fs.FileInfo) identity {
 func (r *rootDir) checkRoot() error {
 	st, err := r.fs.Lstat(r.root)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrRootGone, err)
+		return fmt.Errorf("%w: %w", errRootGone, err)
 	}
 	if !st.IsDir() || identify(st) != r.rootID {
-		return fmt.Errorf("%w: %s is not the directory that was opened; was it unmounted?", ErrRootGone, filepath.Clean(r.root))
+		return fmt.Errorf("%w: %s is not the directory that was opened; was it unmounted?", errRootGone, filepath.Clean(r.root))
 	}
 	return nil
 }
@@ -359,9 +359,9 @@ func (r *rootDir) openRoot(create bool) error {
 	case err != nil:
 		return err
 	case st.Mode()&fs.ModeSymlink != 0:
-		return fmt.Errorf("%w: it is a symlink; name the directory itself", ErrNotDirectory)
+		return fmt.Errorf("%w: it is a symlink; name the directory itself", errNotDirectory)
 	case !st.IsDir():
-		return ErrNotDirectory
+		return errNotDirectory
 	}
 	r.rootID = identify(st)
 	if r.readOnly {

@@ -7,9 +7,9 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// Reader is a *Tree or a *Snapshot, for the functions below.
+// Reader reads links and lists directories: a *Tree or a *Snapshot.
 type Reader interface {
-	Get(path string) (value string, ok bool)
+	schema.Reader
 	List(dir string) []Entry
 	Dirs(dir string) []string
 }

@@ -13,14 +13,14 @@ const mergeChunk = 256
 // Merge merges entries of a peer. The entry with the greater (stamp, value) wins. Stamps are kept, so all nodes end up
 // equal whatever the order, number and repetition of merges. A tombstone is stored even if there is nothing to delete,
 // so that an older link that arrives later stays deleted; a tombstone that was already removed here is not stored
-// again. A tombstone also removes a logfile of that name. Invalid entries are refused and listed in a *MergeError; all
+// again. A tombstone also removes a logfile of that name. Invalid entries are refused and listed in a *mergeError; all
 // others are merged. Merge returns what has changed here.
 func (t *Tree) Merge(from string, list []Entry) (changed []Entry, err error) {
 	if t.disk.readOnly {
-		return nil, fmt.Errorf("merge from %s: %w", from, ErrReadOnly)
+		return nil, fmt.Errorf("merge from %s: %w", from, errReadOnly)
 	}
 	t.followClock(list)
-	refused := &MergeError{From: from}
+	refused := &mergeError{From: from}
 	// Heartbeats are merged last: a node that sees a new one also sees what was written before it.
 	list = slices.Clone(list)
 	slices.SortStableFunc(list, func(a, b Entry) int { return cmp.Compare(mergeOrder(a), mergeOrder(b)) })
@@ -42,7 +42,7 @@ func mergeOrder(e Entry) int {
 }
 
 // mergePart merges a part of the entries. It releases mu afterwards, because other writers of the tree wait for it.
-func (t *Tree) mergePart(list []Entry, refused *MergeError) (changed []Entry, err error) {
+func (t *Tree) mergePart(list []Entry, refused *mergeError) (changed []Entry, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err := t.checkNanoseconds(); err != nil {
@@ -60,14 +60,14 @@ func (t *Tree) mergePart(list []Entry, refused *MergeError) (changed []Entry, er
 
 // checkMerge returns an error for an invalid entry.
 func (t *Tree) checkMerge(e Entry) error {
-	if err := t.checkWrite(e.Path, e.Value, ValidValue); err != nil {
+	if err := t.checkWrite(e.Path, e.Value, validValue); err != nil {
 		return err
 	}
 	if !Replicated(e.Path) {
-		return ErrUnreplicated
+		return errUnreplicated
 	}
 	if e.Stamp <= 0 {
-		return fmt.Errorf("%w: stamp %v is not after 1970", ErrValue, e.Stamp)
+		return fmt.Errorf("%w: stamp %v is not after 1970", errValue, e.Stamp)
 	}
 	return t.clock.Observe(e.Stamp)
 }

@@ -77,29 +77,29 @@ func TestMergeRefuses(t *testing.T) {
 		e    Entry
 		want error
 	}{
-		{Entry{Path: "../evil", Value: "x", Stamp: at}, ErrPath},
-		{Entry{Path: "/etc/passwd", Value: "x", Stamp: at}, ErrPath},
-		{Entry{Path: "resource-r/../../evil", Value: "x", Stamp: at}, ErrPath},
-		{Entry{Path: "resource-r", Value: "/etc", Stamp: at}, ErrPath},
-		{Entry{Path: "defaults-h", Value: Deleted, Stamp: at}, ErrPath},
-		{Entry{Path: "newdir/x", Value: "x", Stamp: at}, ErrPath},
-		{Entry{Path: "resource-r/.tmp.1.x", Value: "x", Stamp: at}, ErrPath},
-		{Entry{Path: "resource-r/x", Value: "", Stamp: at}, ErrValue},
-		{Entry{Path: "resource-r/x", Value: "a\nb", Stamp: at}, ErrValue},
-		{Entry{Path: "resource-r/x", Value: strings.Repeat("x", MaxValue+1), Stamp: at}, ErrValue},
-		{Entry{Path: "resource-r/x", Value: "1", Stamp: 0}, ErrValue},
-		{Entry{Path: "resource-r/x", Value: "1", Stamp: -5}, ErrValue},
-		{Entry{Path: "resource-r/x", Value: "1", Stamp: testNow + Stamp(MaxFuture) + 100}, ErrFuture},
-		{Entry{Path: "local-me/trigger", Value: "x", Stamp: at}, ErrUnreplicated},
-		{Entry{Path: "resource-r/local-me/x", Value: "x", Stamp: at}, ErrUnreplicated},
-		{Entry{Path: "cache-h/x", Value: "x", Stamp: at}, ErrUnreplicated},
-		{Entry{Path: "actual-h/read-stamp", Value: "x", Stamp: at}, ErrUnreplicated},
-		{Entry{Path: "ignore-x", Value: "x", Stamp: at}, ErrUnreplicated},
-		{Entry{Path: "resource-r/log-000000001-h", Value: "x", Stamp: at}, ErrPath},
-		{Entry{Path: "resource-r/log-000000009-h", Value: "x", Stamp: at}, ErrPath},
-		{Entry{Path: "resource-r/data-h", Value: "/dev/x", Stamp: at}, ErrRegularFile},
-		{Entry{Path: "resource-r/data-h", Value: Deleted, Stamp: at}, ErrRegularFile},
-		{Entry{Path: "resource-r/directory", Value: "x", Stamp: at}, ErrIsDirectory},
+		{Entry{Path: "../evil", Value: "x", Stamp: at}, errPath},
+		{Entry{Path: "/etc/passwd", Value: "x", Stamp: at}, errPath},
+		{Entry{Path: "resource-r/../../evil", Value: "x", Stamp: at}, errPath},
+		{Entry{Path: "resource-r", Value: "/etc", Stamp: at}, errPath},
+		{Entry{Path: "defaults-h", Value: Deleted, Stamp: at}, errPath},
+		{Entry{Path: "newdir/x", Value: "x", Stamp: at}, errPath},
+		{Entry{Path: "resource-r/.tmp.1.x", Value: "x", Stamp: at}, errPath},
+		{Entry{Path: "resource-r/x", Value: "", Stamp: at}, errValue},
+		{Entry{Path: "resource-r/x", Value: "a\nb", Stamp: at}, errValue},
+		{Entry{Path: "resource-r/x", Value: strings.Repeat("x", MaxValue+1), Stamp: at}, errValue},
+		{Entry{Path: "resource-r/x", Value: "1", Stamp: 0}, errValue},
+		{Entry{Path: "resource-r/x", Value: "1", Stamp: -5}, errValue},
+		{Entry{Path: "resource-r/x", Value: "1", Stamp: testNow + Stamp(MaxFuture) + 100}, errFuture},
+		{Entry{Path: "local-me/trigger", Value: "x", Stamp: at}, errUnreplicated},
+		{Entry{Path: "resource-r/local-me/x", Value: "x", Stamp: at}, errUnreplicated},
+		{Entry{Path: "cache-h/x", Value: "x", Stamp: at}, errUnreplicated},
+		{Entry{Path: "actual-h/read-stamp", Value: "x", Stamp: at}, errUnreplicated},
+		{Entry{Path: "ignore-x", Value: "x", Stamp: at}, errUnreplicated},
+		{Entry{Path: "resource-r/log-000000001-h", Value: "x", Stamp: at}, errPath},
+		{Entry{Path: "resource-r/log-000000009-h", Value: "x", Stamp: at}, errPath},
+		{Entry{Path: "resource-r/data-h", Value: "/dev/x", Stamp: at}, errRegularFile},
+		{Entry{Path: "resource-r/data-h", Value: Deleted, Stamp: at}, errRegularFile},
+		{Entry{Path: "resource-r/directory", Value: "x", Stamp: at}, errIsDirectory},
 	}
 	list := []Entry{{Path: "resource-r/good", Value: strings.Repeat("x", MaxValue-1), Stamp: at}} // older versions wrote values of this length
 	for _, b := range bad {
@@ -107,7 +107,7 @@ func TestMergeRefuses(t *testing.T) {
 		if !errors.Is(err, b.want) || len(changed) > 0 {
 			t.Errorf("%.60q -> %.20q: %v, %v; want %v", b.e.Path, b.e.Value, changed, err, b.want)
 		}
-		var me *MergeError
+		var me *mergeError
 		if !errors.As(err, &me) || me.From != "peer" || me.Total != 1 || me.Refused[0].Path != b.e.Path {
 			t.Errorf("%.60q: the error does not name the entry: %v", b.e.Path, err)
 		}
@@ -118,7 +118,7 @@ func TestMergeRefuses(t *testing.T) {
 	}
 	list = append(list, Entry{Path: "resource-r/good2", Value: "1", Stamp: at}, Entry{Path: "resource-r/empty", Value: "was empty", Stamp: at})
 	changed, err := tr.Merge("peer", list)
-	var me *MergeError
+	var me *mergeError
 	if len(changed) != 3 || !errors.As(err, &me) || me.Total != len(bad) || len(me.Refused) != maxRefusals || len(err.Error()) > 8192 {
 		t.Errorf("mixed list: changed %v, %v; want 3 changes and the refusals", changed, err)
 	}
@@ -269,7 +269,7 @@ func TestRaceWithAnotherProcess(t *testing.T) {
 				t.Fatal("the hook for the other process was not called")
 			}
 			if tc.at < 0 {
-				if !errors.Is(err, ErrRegularFile) {
+				if !errors.Is(err, errRegularFile) {
 					t.Errorf("error %v, want ErrRegularFile", err)
 				}
 				if text, _ := os.ReadFile(root + "/" + p); string(text) != "data" {

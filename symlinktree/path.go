@@ -24,33 +24,33 @@ const MaxNewValue = value.MaxLink
 
 // Causes of a refused path, value or name. They are wrapped with the text in question.
 var (
-	ErrPath  = errors.New("bad path")
-	ErrValue = value.ErrValue
-	ErrName  = value.ErrName
+	errPath  = errors.New("bad path")
+	errValue = value.ErrValue
+	errName  = value.ErrName
 )
 
-// ValidValue returns nil if v can be the text of a link, else the reason.
-func ValidValue(v string) error {
+// validValue returns nil if v can be the text of a link, else the reason.
+func validValue(v string) error {
 	switch {
 	case v == "":
-		return fmt.Errorf("%w: empty (a symlink cannot be)", ErrValue)
+		return fmt.Errorf("%w: empty (a symlink cannot be)", errValue)
 	case len(v) > MaxValue:
-		return fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrValue, len(v), MaxValue)
+		return fmt.Errorf("%w: %d bytes, at most %d are allowed", errValue, len(v), MaxValue)
 	case strings.ContainsAny(v, "\x00\n"):
-		return fmt.Errorf("%w %.80q: contains NUL or newline", ErrValue, v)
+		return fmt.Errorf("%w %.80q: contains NUL or newline", errValue, v)
 	case !utf8.ValidString(v):
-		return fmt.Errorf("%w %.80q: not UTF-8", ErrValue, v)
+		return fmt.Errorf("%w %.80q: not UTF-8", errValue, v)
 	}
 	return nil
 }
 
-// ValidNewValue checks a value that is to be written. It is stricter than ValidValue, because existing values may be
+// ValidNewValue checks a value that is to be written. It is stricter than validValue, because existing values may be
 // longer.
 func ValidNewValue(v string) error {
 	if len(v) > MaxNewValue {
-		return fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrValue, len(v), MaxNewValue)
+		return fmt.Errorf("%w: %d bytes, at most %d are allowed", errValue, len(v), MaxNewValue)
 	}
-	return ValidValue(v)
+	return validValue(v)
 }
 
 // CutValue shortens a text for display to MaxNewValue.
@@ -71,10 +71,10 @@ func ValidPath(path string) error {
 	}
 	dir, name := splitPath(path)
 	if dirClass(dir) == classUnknown {
-		return fmt.Errorf("%w %.80q: %q is not a directory of the tree", ErrPath, path, dir)
+		return fmt.Errorf("%w %.80q: %q is not a directory of the tree", errPath, path, dir)
 	}
 	if childClass(dir, name) != classUnknown {
-		return fmt.Errorf("%w %.80q: names a directory, not a link", ErrPath, path)
+		return fmt.Errorf("%w %.80q: names a directory, not a link", errPath, path)
 	}
 	return nil
 }
@@ -83,13 +83,13 @@ func ValidPath(path string) error {
 func checkPathText(path string) error {
 	switch {
 	case path == "":
-		return fmt.Errorf("%w: empty", ErrPath)
+		return fmt.Errorf("%w: empty", errPath)
 	case len(path) > MaxPath:
-		return fmt.Errorf("%w %.40q...: %d bytes, at most %d are allowed", ErrPath, path, len(path), MaxPath)
+		return fmt.Errorf("%w %.40q...: %d bytes, at most %d are allowed", errPath, path, len(path), MaxPath)
 	case path[0] == '/':
-		return fmt.Errorf("%w %.80q: absolute", ErrPath, path)
+		return fmt.Errorf("%w %.80q: absolute", errPath, path)
 	case !utf8.ValidString(path):
-		return fmt.Errorf("%w %.80q: not UTF-8", ErrPath, path)
+		return fmt.Errorf("%w %.80q: not UTF-8", errPath, path)
 	}
 	depth := 0
 	for rest, more := path, true; more; {
@@ -97,10 +97,10 @@ func checkPathText(path string) error {
 		name, rest, more = strings.Cut(rest, "/")
 		depth++
 		if depth > MaxDepth {
-			return fmt.Errorf("%w %.80q: more than %d components", ErrPath, path, MaxDepth)
+			return fmt.Errorf("%w %.80q: more than %d components", errPath, path, MaxDepth)
 		}
 		if err := checkComponent(name); err != nil {
-			return fmt.Errorf("%w %.80q: %w", ErrPath, path, err)
+			return fmt.Errorf("%w %.80q: %w", errPath, path, err)
 		}
 	}
 	return nil
@@ -242,7 +242,7 @@ func CheckValue(path, text string) error {
 	if err := ValidPath(path); err != nil {
 		return err
 	}
-	if err := ValidValue(text); err != nil || text == Deleted {
+	if err := validValue(text); err != nil || text == Deleted {
 		return err
 	}
 	if err := schema.Find(path).Check(text); err != nil {

@@ -99,7 +99,7 @@ func (t *Tree) scanSub(path string, l dirEntry) (*node, error) {
 
 // validated returns d as a badLink if its text is not valid, or if it is a live link with the name of a logfile.
 func validated(path string, d diskEntry) diskEntry {
-	if d.kind == link && (ValidValue(d.value) != nil || (d.value != Deleted && isLogName(path))) {
+	if d.kind == link && (validValue(d.value) != nil || (d.value != Deleted && isLogName(path))) {
 		return diskEntry{kind: badLink}
 	}
 	return d

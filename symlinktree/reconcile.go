@@ -58,7 +58,7 @@ func (t *Tree) reconcile(path string, deferDeletes bool) (out outcome, err error
 			return out, err
 		}
 	}
-	return out, fmt.Errorf("rescan %s: %w", t.disk.abs(path), ErrContended)
+	return out, fmt.Errorf("rescan %s: %w", t.disk.abs(path), errContended)
 }
 
 // reconcileLostLink resolves the difference for a known link if the disk has nothing at its path, or another kind of

@@ -342,7 +342,7 @@ func TestRootGone(t *testing.T) {
 		_, rerr := tr.Rescan()
 		_, merr := tr.Merge("p", []Entry{{Path: "ips/ip-p", Value: "10.0.0.2", Stamp: tr.Clock().Now()}})
 		for i, err := range []error{tr.Set(schema.UUID.Path, "v"), tr.Delete("ips/ip-h"), rerr, merr} {
-			if !errors.Is(err, ErrRootGone) {
+			if !errors.Is(err, errRootGone) {
 				t.Errorf("root %s, operation %d: %v, want ErrRootGone", what, i, err)
 			}
 		}
@@ -388,7 +388,7 @@ func TestRescanFindsNewDirectories(t *testing.T) {
 	if d := tr.Dirs(""); !slices.Equal(d, []string{"resource-r"}) {
 		t.Errorf("directories %v, want resource-r", d)
 	}
-	if _, err := tr.Rescan("strange"); !errors.Is(err, ErrPath) {
+	if _, err := tr.Rescan("strange"); !errors.Is(err, errPath) {
 		t.Errorf("rescan of an unknown directory: %v, want ErrPath", err)
 	}
 }

@@ -344,7 +344,7 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 		dir := queue[0]
 		queue = queue[1:]
 		if dirClass(dir) == classUnknown {
-			errs.add(fmt.Errorf("rescan: %w %.80q: not a directory of the tree", ErrPath, dir))
+			errs.add(fmt.Errorf("rescan: %w %.80q: not a directory of the tree", errPath, dir))
 			continue
 		}
 		before := t.top.Load().lookup(dir)
@@ -372,7 +372,7 @@ func (t *Tree) rescan(dirs []string, opt scanOptions) (out outcome, err error) {
 		}
 		out.add(more)
 		errs.add(err)
-		if errors.Is(err, ErrRootGone) {
+		if errors.Is(err, errRootGone) {
 			break
 		}
 		for _, s := range subs {
@@ -398,7 +398,7 @@ func (t *Tree) isLost(dir string) bool {
 // their number.
 func (t *Tree) RemoveTemp(age time.Duration) (n int, err error) {
 	if t.disk.readOnly {
-		return 0, ErrReadOnly
+		return 0, errReadOnly
 	}
 	var errs errorList
 	for _, dir := range t.Snapshot().AllDirs() {

@@ -44,7 +44,7 @@ func (t *Tree) store(path string, decide func(diskEntry) (writeDecision, error))
 			return was, done, err
 		}
 		if t.disk.readOnly {
-			return was, writeDecision{}, ErrReadOnly
+			return was, writeDecision{}, errReadOnly
 		}
 		changed, err := t.ensureDir(dir)
 		if err != nil {
@@ -59,7 +59,7 @@ func (t *Tree) store(path string, decide func(diskEntry) (writeDecision, error))
 		}
 		t.recheckDirs = true // the directory may be missing
 	}
-	return was, writeDecision{}, ErrContended
+	return was, writeDecision{}, errContended
 }
 
 // replace writes v at path if was is still on the disk. Otherwise it returns false, and the caller must read the path
@@ -73,7 +73,7 @@ func (t *Tree) replace(path string, was diskEntry, v writeDecision, decide func(
 		return false, err
 	}
 	done, err := t.disk.renameOver(name, tmp, t.renewed.asOnDisk(path, was), v, decide)
-	if !done && !errors.Is(err, ErrContended) { // then tmp may hold the edit of another process
+	if !done && !errors.Is(err, errContended) { // then tmp may hold the edit of another process
 		t.disk.discard(tmp)
 	}
 	return done, err

@@ -18,7 +18,7 @@ func TestParseSyncMode(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "Async", "async,1", "sync", "sync,0", "sync,65", "sync,1,1", "near", "near,1", "near,1,0", "near,1,3600001", "near,x,1", "near,1,1,1"} {
-		if m, err := value.ParseSyncMode(text); !errors.Is(err, ErrValue) {
+		if m, err := value.ParseSyncMode(text); !errors.Is(err, errValue) {
 			t.Errorf("%q is parsed as %+v, %v; want ErrValue", text, m, err)
 		}
 	}

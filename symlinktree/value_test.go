@@ -62,7 +62,7 @@ func TestParseVersionBad(t *testing.T) {
 	} {
 		if v, err := value.ParseVersion(s); err == nil {
 			t.Errorf("value.ParseVersion(%q) = %+v", s, v)
-		} else if !errors.Is(err, ErrValue) && !errors.Is(err, ErrName) {
+		} else if !errors.Is(err, errValue) && !errors.Is(err, errName) {
 			t.Errorf("value.ParseVersion(%q): untyped error %v", s, err)
 		}
 	}
@@ -152,7 +152,7 @@ func TestSmallValues(t *testing.T) {
 		if tc.bad != (err != nil) || (!tc.bad && got != tc.want) {
 			t.Errorf("%s: %q, %v; want %q, error %v", tc.name, got, err, tc.want, tc.bad)
 		}
-		if err != nil && !errors.Is(err, ErrValue) {
+		if err != nil && !errors.Is(err, errValue) {
 			t.Errorf("%s: error %v, want ErrValue", tc.name, err)
 		}
 	}

@@ -85,7 +85,7 @@ func (t *Tree) setLocked(path, value string, opt setOptions) error {
 				return writeDecision{}, err
 			}
 		case directory, special:
-			return writeDecision{}, ErrIsDirectory
+			return writeDecision{}, errIsDirectory
 		case link:
 			if d.value == value && !opt.force && t.isKnownOrNewer(d, known) {
 				return writeDecision{}, nil
@@ -110,7 +110,7 @@ func (t *Tree) SetAt(path, value string, s Stamp) error {
 	defer t.mu.Unlock()
 	err := t.checkWrite(path, value, ValidNewValue)
 	if err == nil && s <= 0 {
-		err = fmt.Errorf("%w: stamp %v is not after 1970", ErrValue, s)
+		err = fmt.Errorf("%w: stamp %v is not after 1970", errValue, s)
 	}
 	if err == nil {
 		err = t.clock.Observe(s)
@@ -169,7 +169,7 @@ func (t *Tree) decideOffer(offer Entry, d diskEntry, wins func(a, b Entry) bool)
 	v := writeDecision{write: true, value: offer.Value, stamp: offer.Stamp}
 	switch d.kind {
 	case directory, special:
-		return writeDecision{}, ErrIsDirectory
+		return writeDecision{}, errIsDirectory
 	case regular:
 		return v, checkReplaceFile(offer.Path, offer.Value, d)
 	case link:
@@ -191,15 +191,15 @@ func checkReplaceFile(path, value string, d diskEntry) error {
 	case isLogName(path) && value == Deleted, !isLogName(path) && d.size == 0:
 		return nil
 	case isLogName(path):
-		return fmt.Errorf("%w: a logfile, only a tombstone may replace it", ErrRegularFile)
+		return fmt.Errorf("%w: a logfile, only a tombstone may replace it", errRegularFile)
 	}
-	return fmt.Errorf("%w of %d bytes; remove it by hand if it is not needed", ErrRegularFile, d.size)
+	return fmt.Errorf("%w of %d bytes; remove it by hand if it is not needed", errRegularFile, d.size)
 }
 
 // checkWritable returns an error if path must not be changed.
 func (t *Tree) checkWritable(path string) error {
 	if t.disk.readOnly {
-		return ErrReadOnly
+		return errReadOnly
 	}
 	if err := t.Err(); err != nil {
 		return err
@@ -217,7 +217,7 @@ func (t *Tree) checkWrite(path, value string, valid func(string) error) error {
 		return err
 	}
 	if isLogName(path) && value != Deleted {
-		return fmt.Errorf("%w: the name belongs to a logfile, only a tombstone may stand there", ErrPath)
+		return fmt.Errorf("%w: the name belongs to a logfile, only a tombstone may stand there", errPath)
 	}
 	return nil
 }
@@ -360,9 +360,9 @@ func (t *Tree) unlink(path string) error {
 	}
 	switch d.kind {
 	case regular:
-		return ErrRegularFile
+		return errRegularFile
 	case directory, special:
-		return ErrIsDirectory
+		return errIsDirectory
 	case link, badLink:
 		if err := t.removeEntry(path, d); err != nil {
 			return err
@@ -387,7 +387,7 @@ func (t *Tree) removeEntry(path string, d diskEntry) error {
 	}
 	if moved != d && t.disk.exchanger != nil && !t.disk.cannotExchange.Load() {
 		if err := t.disk.exchanger.RenameNoReplace(tmp, name); err == nil {
-			return fmt.Errorf("%w: another process has just written it", ErrContended)
+			return fmt.Errorf("%w: another process has just written it", errContended)
 		}
 	}
 	t.disk.discard(tmp)
@@ -399,7 +399,7 @@ func (t *Tree) RemoveDir(dir string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c := dirClass(dir); t.disk.readOnly || c == classUnknown || c == classRoot {
-		return fmt.Errorf("remove directory %.200q: %w", dir, ErrPath)
+		return fmt.Errorf("remove directory %.200q: %w", dir, errPath)
 	}
 	if err := t.disk.fs.Remove(t.disk.abs(dir)); err != nil && !notThere(err) {
 		return fmt.Errorf("remove directory: %w", err)

@@ -93,16 +93,16 @@ func TestSetRefuses(t *testing.T) {
 		path, value string
 		want        error
 	}{
-		{"../x", "1", ErrPath},
-		{"resource-r/x", "", ErrValue},
-		{"resource-r/x", "a\nb", ErrValue},
-		{"resource-r/x", "a\x00b", ErrValue},
-		{"resource-r/x", strings.Repeat("x", MaxNewValue+1), ErrValue},
-		{"resource-r/log-000000001-h", "x", ErrPath},
-		{"resource-r/log-000000002-h", "x", ErrPath},
-		{"resource-r/data-h", "/dev/x", ErrRegularFile},
-		{"resource-r/directory", "x", ErrIsDirectory},
-		{"resource-evil/x", "1", ErrNotDirectory},
+		{"../x", "1", errPath},
+		{"resource-r/x", "", errValue},
+		{"resource-r/x", "a\nb", errValue},
+		{"resource-r/x", "a\x00b", errValue},
+		{"resource-r/x", strings.Repeat("x", MaxNewValue+1), errValue},
+		{"resource-r/log-000000001-h", "x", errPath},
+		{"resource-r/log-000000002-h", "x", errPath},
+		{"resource-r/data-h", "/dev/x", errRegularFile},
+		{"resource-r/directory", "x", errIsDirectory},
+		{"resource-evil/x", "1", errNotDirectory},
 	} {
 		if err := tr.Set(tc.path, tc.value); !errors.Is(err, tc.want) {
 			t.Errorf("Set(%.40q, %.40q): %v, want %v", tc.path, tc.value, err, tc.want)
@@ -142,8 +142,8 @@ func TestSetAt(t *testing.T) {
 		{"a", sec, ErrStale, "b"}, // so the smaller one is refused
 		{"b", sec, nil, "b"},      // repeated without an effect
 		{"c", sec - 1, ErrStale, "b"},
-		{"c", 0, ErrValue, "b"},
-		{"c", testNow + Stamp(MaxFuture) + 1, ErrFuture, "b"},
+		{"c", 0, errValue, "b"},
+		{"c", testNow + Stamp(MaxFuture) + 1, errFuture, "b"},
 		{"z", testNow, nil, "z"},
 	} {
 		if err := tr.SetAt(p, tc.value, tc.at); !errors.Is(err, tc.want) {
@@ -282,7 +282,7 @@ func TestSetAllDurable(t *testing.T) {
 	err := tr.SetAll(Entry{Path: "resource-r/x", Value: "1"}, Entry{Path: "bad//path", Value: "1"}, Entry{Path: "resource-r/y", Value: "1"})
 	_, x := tr.Get("resource-r/x")
 	_, y := tr.Get("resource-r/y")
-	if !errors.Is(err, ErrPath) || !x || y {
+	if !errors.Is(err, errPath) || !x || y {
 		t.Errorf("SetAll: %v; first link written: %v, last link written: %v; want ErrPath, true, false", err, x, y)
 	}
 }
@@ -353,12 +353,12 @@ func TestOpen(t *testing.T) {
 	os.Symlink(base, base+"/link")
 	os.WriteFile(base+"/file", nil, 0o600)
 	os.Mkdir(base+"/wide", 0o755)
-	for name, want := range map[string]error{"missing": os.ErrNotExist, "link": ErrNotDirectory, "file": ErrNotDirectory} {
+	for name, want := range map[string]error{"missing": os.ErrNotExist, "link": errNotDirectory, "file": errNotDirectory} {
 		if _, err := Open(base+"/"+name, Options{Node: "h"}); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
 		}
 	}
-	if _, err := Open(base+"/wide", Options{Node: "bad.name"}); !errors.Is(err, ErrName) {
+	if _, err := Open(base+"/wide", Options{Node: "bad.name"}); !errors.Is(err, errName) {
 		t.Errorf("bad node name: %v", err)
 	}
 	if tr, err := Open(base+"/made", Options{Node: "h", Create: true}); err != nil || tr.Node() != "h" || tr.Root() != base+"/made" {
@@ -390,7 +390,7 @@ func TestOpen(t *testing.T) {
 	_, merr := ro.Merge("p", nil)
 	_, terr := ro.RemoveTemp(0)
 	for i, err := range []error{ro.Set("uuid", "x"), ro.SetAt("uuid", "x", 1), ro.Unlink("uuid"), merr, terr, ro.RemoveDir("ips")} {
-		if (!errors.Is(err, ErrReadOnly) && i != 5) || err == nil {
+		if (!errors.Is(err, errReadOnly) && i != 5) || err == nil {
 			t.Errorf("read-only %d: %v", i, err)
 		}
 	}
@@ -415,7 +415,7 @@ func TestUnlinkAndRemoveTemp(t *testing.T) {
 		t.Errorf("second Unlink: %v", err)
 	}
 	os.WriteFile(root+"/local-me/file", []byte("x"), 0o600)
-	if err := tr.Unlink("local-me/file"); !errors.Is(err, ErrRegularFile) {
+	if err := tr.Unlink("local-me/file"); !errors.Is(err, errRegularFile) {
 		t.Errorf("Unlink of a file: %v, want ErrRegularFile", err)
 	}
 	if err := tr.RemoveDir("local-me"); err == nil {
@@ -559,7 +559,7 @@ func TestOverrule(t *testing.T) {
 		t.Errorf("a newer and a missing link: %d changes, error %v; want none", tr.Seq()-seq, err)
 	}
 	rejected.Stamp += Stamp(2 * MaxFuture)
-	if err := tr.Overrule(rejected); !errors.Is(err, ErrFuture) {
+	if err := tr.Overrule(rejected); !errors.Is(err, errFuture) {
 		t.Errorf("a stamp from the far future: %v, want ErrFuture", err)
 	}
 }

@@ -59,7 +59,7 @@ func (a *authListener) run() error {
 			if err == nil {
 				c.Close()
 			}
-			return ErrClosed
+			return errClosed
 		}
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
@@ -68,7 +68,7 @@ func (a *authListener) run() error {
 			pause := retry.Next()
 			a.s.quiet.Warn("accept", "cannot accept connections", "addr", a.l.Addr().String(), "err", err, "retry_in", pause)
 			if wait.Sleep(a.s.ctx, pause) != nil {
-				return ErrClosed
+				return errClosed
 			}
 			continue
 		}
@@ -146,7 +146,7 @@ func (a *authListener) handshake(conn *timeoutConn) error {
 	case a.authenticated <- tc:
 		return nil
 	case <-a.done:
-		return ErrClosed
+		return errClosed
 	}
 }
 
@@ -197,7 +197,7 @@ func (s *Server) register(conn *timeoutConn, peer string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return ErrClosed
+		return errClosed
 	}
 	if s.authenticated >= s.cfg.MaxConns {
 		return fmt.Errorf("%w: %d connections", ErrBusy, s.authenticated)

@@ -152,7 +152,7 @@ func TestCloseEndsReports(t *testing.T) {
 		w := newWorld(t, testConfig())
 		lost := w.openReports(t)
 		w.peer.Close()
-		if _, err := w.peer.Acknowledge(t.Context(), "r", reportedLog, 4); !errors.Is(err, ErrClosed) || !isClosed(lost) {
+		if _, err := w.peer.Acknowledge(t.Context(), "r", reportedLog, 4); !errors.Is(err, errClosed) || !isClosed(lost) {
 			t.Errorf("a report after Close: %v; the connection has ended: %v", err, isClosed(lost))
 		}
 	})

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// This part of the package lets the caller of a transfer see progress within a frame, which can take seconds on a slow network,
-// and choose the memory for it. The context carries these functions, as it does in net/http/httptrace.
+// The code in arrival*.go lets the caller of a transfer see progress within a frame, which can take seconds on a slow
+// network, and choose the memory for it. The context carries these functions, as it does in net/http/httptrace.
 
 // interval is the least time between two calls of an Observer for one frame. A faster frame causes none.
 const interval = 100 * time.Millisecond
@@ -23,8 +23,8 @@ func WithArrivalObserver(ctx context.Context, o ArrivalObserver) context.Context
 	return context.WithValue(ctx, key{}, o)
 }
 
-// ArrivalObserverOf returns the observer of a context; nil if it has none.
-func ArrivalObserverOf(ctx context.Context) ArrivalObserver {
+// arrivalObserverOf returns the observer of a context; nil if it has none.
+func arrivalObserverOf(ctx context.Context) ArrivalObserver {
 	o, _ := ctx.Value(key{}).(ArrivalObserver)
 	return o
 }

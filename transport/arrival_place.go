@@ -13,8 +13,8 @@ func WithPlacer(ctx context.Context, p Placer) context.Context {
 	return context.WithValue(ctx, placerKey{}, p)
 }
 
-// PlacerOf returns the Placer of a context; nil if it has none.
-func PlacerOf(ctx context.Context) Placer {
+// placerOf returns the Placer of a context; nil if it has none.
+func placerOf(ctx context.Context) Placer {
 	p, _ := ctx.Value(placerKey{}).(Placer)
 	return p
 }

@@ -68,8 +68,8 @@ func plainCopy(b *testing.B, src repeated, server, client *tls.Config) {
 		if server != nil {
 			c = tls.Server(c, server)
 		}
-		buf := make([]byte, MaxFrame)
-		for off := int64(0); off < benchLog; off += MaxFrame {
+		buf := make([]byte, maxFrame)
+		for off := int64(0); off < benchLog; off += maxFrame {
 			src.ReadAt(buf, off)
 			if _, err := c.Write(buf); err != nil {
 				b.Error(err)
@@ -85,7 +85,7 @@ func plainCopy(b *testing.B, src repeated, server, client *tls.Config) {
 	if client != nil {
 		c = tls.Client(c, client)
 	}
-	buf := make([]byte, MaxFrame)
+	buf := make([]byte, maxFrame)
 	n := int64(0)
 	for {
 		m, err := io.ReadFull(c, buf)

@@ -29,7 +29,7 @@ func TestDocumentedBounds(t *testing.T) {
 			t.Errorf("the document lacks %q, or its number is not that of the code, %d", text, n)
 		}
 	}
-	if silentHeartbeats != 3 || MaxFrame != 1<<20 || MaxRange != 4<<20 || MaxDigests != 16384 {
+	if silentHeartbeats != 3 || maxFrame != 1<<20 || MaxRange != 4<<20 || MaxDigests != 16384 {
 		t.Error("a limit has changed that section 7 of the document names")
 	}
 }

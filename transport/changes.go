@@ -36,7 +36,7 @@ func (p *Peer) Changes(ctx context.Context, resource string, size, length int64,
 		return nil, nil, err
 	}
 	if int64(len(reply)) < length {
-		return nil, nil, p.wrapError(ctx, e, fmt.Errorf("%w: %d bytes, want %d", ErrCorrupt, len(reply), length))
+		return nil, nil, p.wrapError(ctx, e, fmt.Errorf("%w: %d bytes, want %d", errCorrupt, len(reply), length))
 	}
 	return reply[:length:length], reply[length:], nil
 }

@@ -18,7 +18,7 @@ const acceptLZ4 = "lz4"
 
 // The payload of a compressed frame is an LZ4 block, or a part of a zstd stream, after
 //
-//	0  u32  length of the content, 1 to MaxFrame
+//	0  u32  length of the content, 1 to maxFrame
 //	4  u32  CRC-32C of the content
 const compressHeader = 8
 
@@ -191,23 +191,23 @@ func compressBlock(dst, raw []byte) int {
 // uncompressed frame can.
 func decompress(payload []byte, expand func(in, raw []byte) (int, error)) (buf *[]byte, raw []byte, err error) {
 	if len(payload) <= compressHeader {
-		return nil, nil, fmt.Errorf("%w: compressed frame of %d bytes", ErrCorrupt, len(payload))
+		return nil, nil, fmt.Errorf("%w: compressed frame of %d bytes", errCorrupt, len(payload))
 	}
 	size := binary.LittleEndian.Uint32(payload)
-	if size > MaxFrame || size == 0 {
+	if size > maxFrame || size == 0 {
 		return nil, nil, fmt.Errorf("%w: %d bytes of compressed frame claim to be %d, at most %d are allowed",
-			ErrCorrupt, len(payload), size, MaxFrame)
+			errCorrupt, len(payload), size, maxFrame)
 	}
 	buf = getBuffer(int(size))
 	raw = (*buf)[:size:size]
 	n, err := expand(payload[compressHeader:], raw)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w: compressed frame: %v", ErrCorrupt, err)
+		err = fmt.Errorf("%w: compressed frame: %v", errCorrupt, err)
 	case n != int(size):
-		err = fmt.Errorf("%w: compressed frame has %d bytes, says %d", ErrCorrupt, n, size)
+		err = fmt.Errorf("%w: compressed frame has %d bytes, says %d", errCorrupt, n, size)
 	case crc32.Checksum(raw, castagnoli) != binary.LittleEndian.Uint32(payload[4:]):
-		err = fmt.Errorf("%w: content of a compressed frame does not have its checksum", ErrCorrupt)
+		err = fmt.Errorf("%w: content of a compressed frame does not have its checksum", errCorrupt)
 	}
 	if err != nil {
 		putBuffer(buf)

@@ -43,7 +43,7 @@ func packed(t testing.TB, raw []byte) []byte {
 }
 
 func TestCompressRoundTrip(t *testing.T) {
-	for _, n := range []int{minCompress, 4096, 4097, 5 * compressSample, MaxFrame} {
+	for _, n := range []int{minCompress, 4096, 4097, 5 * compressSample, maxFrame} {
 		raw := text(n)
 		buf, got, err := decompress(packed(t, raw), lz4.UncompressBlock)
 		if err != nil || !bytes.Equal(got, raw) {
@@ -65,9 +65,9 @@ func TestDecompressRefuses(t *testing.T) {
 	raw := text(64 << 10)
 	good := packed(t, raw)
 	sum := crc32.Checksum(raw, castagnoli)
-	zeros := make([]byte, MaxFrame)
-	bomb := make([]byte, lz4.CompressBlockBound(4*MaxFrame))
-	n, err := lz4.CompressBlock(make([]byte, 4*MaxFrame), bomb, nil)
+	zeros := make([]byte, maxFrame)
+	bomb := make([]byte, lz4.CompressBlockBound(4*maxFrame))
+	n, err := lz4.CompressBlock(make([]byte, 4*maxFrame), bomb, nil)
 	if err != nil || n == 0 {
 		t.Fatal(n, err)
 	}
@@ -81,14 +81,14 @@ func TestDecompressRefuses(t *testing.T) {
 		"shorter than said":        reseal(len(raw)+1, sum, good[compressHeader:]),
 		"not shorter":              reseal(len(good), sum, good[compressHeader:]),
 		"other content":            reseal(len(raw), sum^1, good[compressHeader:]),
-		"too large":                reseal(MaxFrame+1, sum, good[compressHeader:]),
-		"bomb with its real size":  reseal(4*MaxFrame, 0, bomb),
-		"bomb with a smaller size": reseal(MaxFrame, crc32.Checksum(zeros, castagnoli), bomb),
+		"too large":                reseal(maxFrame+1, sum, good[compressHeader:]),
+		"bomb with its real size":  reseal(4*maxFrame, 0, bomb),
+		"bomb with a smaller size": reseal(maxFrame, crc32.Checksum(zeros, castagnoli), bomb),
 		"bomb of 4 GiB":            reseal(1<<32-1, 0, bomb),
 		"negative":                 reseal(-1, 0, bomb),
 		"offset before content":    reseal(100, 0, []byte{0x14, 'a', 0xff, 0xff, 0, 0, 0}),
 	} {
-		if _, got, err := decompress(p, lz4.UncompressBlock); !errors.Is(err, ErrCorrupt) {
+		if _, got, err := decompress(p, lz4.UncompressBlock); !errors.Is(err, errCorrupt) {
 			t.Errorf("%s: %d bytes, %v, want ErrCorrupt", name, len(got), err)
 		}
 	}
@@ -97,21 +97,21 @@ func TestDecompressRefuses(t *testing.T) {
 // Every bit flip in a compressed frame is detected.
 func TestCompressedFrameDamage(t *testing.T) {
 	good := encodeFrame(frame{flags: flagCompressed, offset: 4096, durable: 8192, payload: packed(t, text(1000))})
-	more := make([]byte, 2*MaxFrame) // more data follows, as on a live stream
+	more := make([]byte, 2*maxFrame) // more data follows, as on a live stream
 	for i := range len(good) * 8 {
 		bad := bytes.Clone(good)
 		bad[i/8] ^= 1 << (i % 8)
 		fr := &frameReader{r: io.MultiReader(bytes.NewReader(bad), bytes.NewReader(more)), decoders: new(sync.Pool)}
-		if f, err := fr.next(); !errors.Is(err, ErrCorrupt) {
+		if f, err := fr.next(); !errors.Is(err, errCorrupt) {
 			t.Fatalf("bit %d flipped: %v %+v, want ErrCorrupt", i, err, f)
 		}
 	}
-	if _, err := (&frameReader{r: bytes.NewReader(good)}).next(); !errors.Is(err, ErrCorrupt) {
+	if _, err := (&frameReader{r: bytes.NewReader(good)}).next(); !errors.Is(err, errCorrupt) {
 		t.Errorf("compressed frame that was not requested: %v, want ErrCorrupt", err)
 	}
 	for _, flags := range []uint32{flagHeartbeat, flagError} {
 		b := encodeFrame(frame{flags: flagCompressed | flags, payload: packed(t, text(1000))})
-		if _, err := (&frameReader{r: bytes.NewReader(b), decoders: new(sync.Pool)}).next(); !errors.Is(err, ErrCorrupt) {
+		if _, err := (&frameReader{r: bytes.NewReader(b), decoders: new(sync.Pool)}).next(); !errors.Is(err, errCorrupt) {
 			t.Errorf("compressed frame with flags %#x: %v, want ErrCorrupt", flags, err)
 		}
 	}
@@ -119,17 +119,17 @@ func TestCompressedFrameDamage(t *testing.T) {
 
 func FuzzUnpack(f *testing.F) {
 	f.Add(packed(f, text(1000)))
-	f.Add(packed(f, make([]byte, MaxFrame)))
+	f.Add(packed(f, make([]byte, maxFrame)))
 	f.Add(reseal(100, 0, []byte{0x14, 'a', 0xff, 0xff, 0, 0, 0}))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		buf, raw, err := decompress(in, lz4.UncompressBlock)
 		if err != nil {
-			if !errors.Is(err, ErrCorrupt) || raw != nil {
+			if !errors.Is(err, errCorrupt) || raw != nil {
 				t.Fatalf("%v with %d bytes", err, len(raw))
 			}
 			return
 		}
-		if len(raw) > MaxFrame || crc32.Checksum(raw, castagnoli) != binary.LittleEndian.Uint32(in[4:]) {
+		if len(raw) > maxFrame || crc32.Checksum(raw, castagnoli) != binary.LittleEndian.Uint32(in[4:]) {
 			t.Fatalf("accepted %d bytes from %d", len(raw), len(in))
 		}
 		putBuffer(buf)
@@ -190,7 +190,7 @@ func TestCompressorDecides(t *testing.T) {
 
 // BenchmarkPackNoise measures the additional cost of incompressible data: one sample in many frames.
 func BenchmarkPackNoise(b *testing.B) {
-	raw, dst := randomBytes(5, MaxFrame), make([]byte, MaxFrame)
+	raw, dst := randomBytes(5, maxFrame), make([]byte, maxFrame)
 	pk := newPacker()
 	b.SetBytes(int64(len(raw)))
 	for b.Loop() {
@@ -202,7 +202,7 @@ func BenchmarkPackNoise(b *testing.B) {
 }
 
 func BenchmarkPackText(b *testing.B) {
-	raw, dst := text(MaxFrame), make([]byte, MaxFrame)
+	raw, dst := text(maxFrame), make([]byte, maxFrame)
 	b.SetBytes(int64(len(raw)))
 	n := 0
 	for b.Loop() {

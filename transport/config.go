@@ -1,18 +1,17 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"time"
-
-	"mars/internal/sys/defaults"
 )
 
-// Protocol is the version of the wire protocol. It is also in the paths (/v1/).
-const Protocol = 1
+// protocol is the version of the wire protocol. It is also in the paths (/v1/).
+const protocol = 1
 
 // Class is a kind of traffic. The classes of a peer have separate connections and token buckets, so that they do not
 // delay each other.
@@ -172,4 +171,23 @@ func (c Config) Validate() error {
 }
 
 // withDefaults fills the zero fields.
-func (c Config) withDefaults() Config { return defaults.Fill(c, DefaultConfig()) }
+func (c Config) withDefaults() Config {
+	d := DefaultConfig()
+	c.Log = cmp.Or(c.Log, d.Log)
+	c.HeartbeatInterval = cmp.Or(c.HeartbeatInterval, d.HeartbeatInterval)
+	c.DialTimeout = cmp.Or(c.DialTimeout, d.DialTimeout)
+	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, d.HandshakeTimeout)
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, d.RequestTimeout)
+	c.WriteTimeout = cmp.Or(c.WriteTimeout, d.WriteTimeout)
+	c.IdleTimeout = cmp.Or(c.IdleTimeout, d.IdleTimeout)
+	c.StreamAge = cmp.Or(c.StreamAge, d.StreamAge)
+	c.UserTimeout = cmp.Or(c.UserTimeout, d.UserTimeout)
+	c.KeepAlive = cmp.Or(c.KeepAlive, d.KeepAlive)
+	c.MaxConns = cmp.Or(c.MaxConns, d.MaxConns)
+	c.MaxPeerConns = cmp.Or(c.MaxPeerConns, d.MaxPeerConns)
+	c.MaxHandshakes = cmp.Or(c.MaxHandshakes, d.MaxHandshakes)
+	c.MaxRequests = cmp.Or(c.MaxRequests, d.MaxRequests)
+	c.LogConnections = cmp.Or(c.LogConnections, d.LogConnections)
+	c.LogInterval = cmp.Or(c.LogInterval, d.LogInterval)
+	return c
+}

@@ -12,7 +12,7 @@
 //     the error names the peer, the resource, the log and the byte at which to resume.
 //   - It is an error if a peer sends nothing for three heartbeats, or if the network accepts no data for WriteTimeout. A slow network is
 //     not an error while bytes move. Nothing waits for ever.
-//   - Errors are distinct: ErrCorrupt for damaged data, ErrTruncated for an early end, ErrTimeout for an unresponsive peer, and the cause of
+//   - Errors are distinct: errCorrupt for damaged data, errTruncated for an early end, ErrTimeout for an unresponsive peer, and the cause of
 //     the caller's context. Malformed input changes nothing and is never delivered. Of a batch of tree entries only the invalid ones
 //     are refused.
 //   - The classes (tree, log, sync) of a peer have separate connections and token buckets: a resync cannot delay

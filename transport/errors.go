@@ -19,10 +19,10 @@ var (
 	ErrTimeout = errors.New("peer does not respond")
 	// ErrHandshake: TCP has connected, but the TLS handshake has not ended in time. The error is also an ErrTimeout.
 	ErrHandshake = errors.New("no TLS handshake")
-	// ErrCorrupt: the peer cannot have sent this data: a wrong checksum, header, length or offset.
-	ErrCorrupt = errors.New("corrupt data from peer")
-	// ErrTruncated: the connection ended in the middle of a message.
-	ErrTruncated = errors.New("connection ended early")
+	// errCorrupt: the peer cannot have sent this data: a wrong checksum, header, length or offset.
+	errCorrupt = errors.New("corrupt data from peer")
+	// errTruncated: the connection ended in the middle of a message.
+	errTruncated = errors.New("connection ended early")
 	// ErrBeyond: the peer has fewer durable bytes of the log than the requested offset.
 	ErrBeyond = errors.New("offset is beyond the durable end of the log")
 	// ErrSuperseded: the same peer has opened the same stream again.
@@ -35,8 +35,8 @@ var (
 	ErrContested = errors.New("another machine may run under the same node name")
 	// ErrClosing: the peer is shutting down.
 	ErrClosing = errors.New("node is shutting down")
-	// ErrClosed: this side was closed.
-	ErrClosed = errors.New("transport is closed")
+	// errClosed: this side was closed.
+	errClosed = errors.New("transport is closed")
 	// ErrRefused: a request or reply violates the limits of the protocol.
 	ErrRefused = errors.New("request refused")
 )

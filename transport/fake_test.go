@@ -122,7 +122,7 @@ func serveWorld(t testing.TB, cfg Config, l net.Listener) *world {
 	t.Cleanup(func() {
 		w.peer.Close()
 		w.server.Close()
-		if err := <-done; err != ErrClosed {
+		if err := <-done; err != errClosed {
 			t.Errorf("Serve returned %v, want ErrClosed", err)
 		}
 		if n := w.h.open.Load(); n != 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// A frame is a header of 32 bytes and a payload of 0 to MaxFrame bytes, little
+// A frame is a header of 32 bytes and a payload of 0 to maxFrame bytes, little
 // endian:
 //
 //	 0  u16  magic 0x464d ("MF")
@@ -28,8 +28,8 @@ const (
 	frameVersion = 1
 	frameHeader  = 32
 
-	// MaxFrame is the largest payload of a frame.
-	MaxFrame = 1 << 20
+	// maxFrame is the largest payload of a frame.
+	maxFrame = 1 << 20
 )
 
 // Frame flags.
@@ -118,8 +118,8 @@ type frameReader struct {
 	pathHasRoom func() // is told of roomOnPath; may be nil
 }
 
-// next returns a frame with its content decompressed. It returns io.EOF only between frames, ErrTruncated if the stream
-// ends within one, and ErrCorrupt for a frame that no correct peer sends.
+// next returns a frame with its content decompressed. It returns io.EOF only between frames, errTruncated if the stream
+// ends within one, and errCorrupt for a frame that no correct peer sends.
 func (fr *frameReader) next() (frame, error) {
 	fr.release()
 	if n, err := io.ReadFull(fr.r, fr.hdr[:]); err != nil {
@@ -131,25 +131,25 @@ func (fr *frameReader) next() (frame, error) {
 	le := binary.LittleEndian
 	h := fr.hdr[:]
 	if m := le.Uint16(h); m != frameMagic {
-		return frame{}, fmt.Errorf("%w: frame magic %#04x, want %#04x", ErrCorrupt, m, frameMagic)
+		return frame{}, fmt.Errorf("%w: frame magic %#04x, want %#04x", errCorrupt, m, frameMagic)
 	}
 	if h[2] != frameVersion {
-		return frame{}, fmt.Errorf("%w: frame version %d, want %d", ErrCorrupt, h[2], frameVersion)
+		return frame{}, fmt.Errorf("%w: frame version %d, want %d", errCorrupt, h[2], frameVersion)
 	}
 	f := frame{flags: le.Uint32(h[4:]), offset: int64(le.Uint64(h[16:])), durable: int64(le.Uint64(h[24:]))}
 	size := le.Uint32(h[8:])
 	switch {
 	case h[3] != 0 || f.flags&^flagsKnown != 0:
-		return frame{}, fmt.Errorf("%w: unknown frame flags %#x", ErrCorrupt, f.flags)
+		return frame{}, fmt.Errorf("%w: unknown frame flags %#x", errCorrupt, f.flags)
 	case f.flags&flagIdle != 0 && f.flags&flagHeartbeat == 0:
-		return frame{}, fmt.Errorf("%w: idle frame (flags %#x) that is no heartbeat", ErrCorrupt, f.flags)
+		return frame{}, fmt.Errorf("%w: idle frame (flags %#x) that is no heartbeat", errCorrupt, f.flags)
 	case f.flags&(flagCompressed|flagZstd) != 0 &&
 		(fr.decoders == nil || bits.OnesCount32(f.flags&(flagCompressed|flagZstd|flagHeartbeat|flagError)) > 1):
-		return frame{}, fmt.Errorf("%w: compressed frame (flags %#x) that was not asked for", ErrCorrupt, f.flags)
-	case size > MaxFrame:
-		return frame{}, fmt.Errorf("%w: frame of %d bytes, at most %d are allowed", ErrCorrupt, size, MaxFrame)
+		return frame{}, fmt.Errorf("%w: compressed frame (flags %#x) that was not asked for", errCorrupt, f.flags)
+	case size > maxFrame:
+		return frame{}, fmt.Errorf("%w: frame of %d bytes, at most %d are allowed", errCorrupt, size, maxFrame)
 	case f.offset < 0 || f.durable < 0:
-		return frame{}, fmt.Errorf("%w: negative frame position", ErrCorrupt)
+		return frame{}, fmt.Errorf("%w: negative frame position", errCorrupt)
 	}
 	if size > 0 {
 		f.payload = fr.roomFor(f, int(size))
@@ -160,7 +160,7 @@ func (fr *frameReader) next() (frame, error) {
 	want := le.Uint32(h[12:])
 	le.PutUint32(h[12:], 0)
 	if got := frameSum(h, f); got != want {
-		return frame{}, fmt.Errorf("%w: frame checksum %08x, want %08x", ErrCorrupt, got, want)
+		return frame{}, fmt.Errorf("%w: frame checksum %08x, want %08x", errCorrupt, got, want)
 	}
 	return fr.decompress(f)
 }
@@ -210,14 +210,14 @@ func (fr *frameReader) release() {
 
 func truncated(err error, where string) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w %s", ErrTruncated, where)
+		return fmt.Errorf("%w %s", errTruncated, where)
 	}
 	return fmt.Errorf("%s: %w", where, err)
 }
 
 // Buffers have three sizes, so that hundreds of subscriptions with small frames do not use a megabyte each. An idle
 // subscription uses none.
-var bufferSizes = [...]int{8 << 10, 128 << 10, frameHeader + MaxFrame}
+var bufferSizes = [...]int{8 << 10, 128 << 10, frameHeader + maxFrame}
 
 var bufferPools [len(bufferSizes)]sync.Pool
 

@@ -32,7 +32,7 @@ func TestFrameRoundTrip(t *testing.T) {
 		{offset: 0, durable: 0},
 		{flags: flagHeartbeat, offset: 7, durable: 7},
 		{offset: 1, durable: 1 << 40, payload: []byte{1}},
-		{offset: 1 << 50, durable: 1<<50 + MaxFrame, payload: bytes.Repeat([]byte{0xa5}, MaxFrame)},
+		{offset: 1 << 50, durable: 1<<50 + maxFrame, payload: bytes.Repeat([]byte{0xa5}, maxFrame)},
 		{flags: flagSealed, offset: 9, durable: 9},
 	}
 	var buf bytes.Buffer
@@ -54,21 +54,21 @@ func TestFrameRoundTrip(t *testing.T) {
 	}
 }
 
-// Every bit flip is reported as ErrCorrupt, and every truncation as ErrTruncated.
+// Every bit flip is reported as errCorrupt, and every truncation as errTruncated.
 func TestFrameDamage(t *testing.T) {
 	good := encodeFrame(frame{offset: 4096, durable: 8192, payload: []byte("some bytes of a log")})
-	more := make([]byte, 2*MaxFrame) // more data follows, as on a live stream, so that a frame with a longer length does not block
+	more := make([]byte, 2*maxFrame) // more data follows, as on a live stream, so that a frame with a longer length does not block
 	for i := range len(good) * 8 {
 		bad := bytes.Clone(good)
 		bad[i/8] ^= 1 << (i % 8)
 		fr := &frameReader{r: io.MultiReader(bytes.NewReader(bad), bytes.NewReader(more))}
-		if f, err := fr.next(); !errors.Is(err, ErrCorrupt) {
+		if f, err := fr.next(); !errors.Is(err, errCorrupt) {
 			t.Fatalf("bit %d flipped: %v %+v, want ErrCorrupt", i, err, f)
 		}
 	}
 	for n := 1; n < len(good); n++ {
 		fr := &frameReader{r: bytes.NewReader(good[:n])}
-		if _, err := fr.next(); !errors.Is(err, ErrTruncated) || errors.Is(err, ErrCorrupt) {
+		if _, err := fr.next(); !errors.Is(err, errTruncated) || errors.Is(err, errCorrupt) {
 			t.Fatalf("cut at %d: %v, want ErrTruncated", n, err)
 		}
 	}
@@ -76,9 +76,9 @@ func TestFrameDamage(t *testing.T) {
 
 func TestFrameOversizeIsRefusedBeforeReading(t *testing.T) {
 	b := encodeFrame(frame{})
-	binary.LittleEndian.PutUint32(b[8:], MaxFrame+1)
+	binary.LittleEndian.PutUint32(b[8:], maxFrame+1)
 	fr := &frameReader{r: bytes.NewReader(b)}
-	if _, err := fr.next(); !errors.Is(err, ErrCorrupt) {
+	if _, err := fr.next(); !errors.Is(err, errCorrupt) {
 		t.Errorf("oversize frame: %v, want ErrCorrupt", err)
 	}
 }
@@ -93,7 +93,7 @@ func FuzzFrame(f *testing.F) {
 		for {
 			fm, err := fr.next()
 			if err != nil {
-				if err != io.EOF && !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrTruncated) {
+				if err != io.EOF && !errors.Is(err, errCorrupt) && !errors.Is(err, errTruncated) {
 					t.Fatalf("unclassified error %v", err)
 				}
 				return

@@ -21,9 +21,9 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// ErrNoUUID: gossip needs the uuid of the cluster. A joining node learns it on the data port, which needs only the
+// errNoUUID: gossip needs the uuid of the cluster. A joining node learns it on the data port, which needs only the
 // secret, and starts gossip afterwards.
-var ErrNoUUID = errors.New("cluster uuid is not known yet")
+var errNoUUID = errors.New("cluster uuid is not known yet")
 
 // Preset is a set of gossip intervals, see memberlist's Default...Config. With the zero value, a failure is detected
 // within about 5 s.
@@ -100,7 +100,7 @@ func (c *GossipConfig) validate() error {
 	case c.Node != c.Identity.Node():
 		return fmt.Errorf("node is %q, identity is of %q", c.Node, c.Identity.Node())
 	case c.Label == "" || c.Label == "(any)":
-		return ErrNoUUID
+		return errNoUUID
 	case len(c.Label) > memberlist.LabelMaxSize:
 		return fmt.Errorf("uuid has %d characters, at most %d", len(c.Label), memberlist.LabelMaxSize)
 	case c.BindPort < 0 || c.BindPort > 65535 || c.AdvertisePort < 0 || c.AdvertisePort > 65535:
@@ -270,7 +270,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 		closed := g.ctx.Err() != nil
 		g.mu.Unlock()
 		if closed {
-			g.leaveErr = ErrClosed
+			g.leaveErr = errClosed
 			return
 		}
 		if err := g.ml.Leave(timeout); err != nil {
@@ -284,7 +284,7 @@ func (g *Gossip) Leave(timeout time.Duration) error {
 // sockets are closed. A probe of memberlist that waits for its answer can still run for the probe interval.
 func (g *Gossip) Close() error {
 	g.closeOnce.Do(func() {
-		g.leave.Do(func() { g.leaveErr = ErrClosed }) // waits for a running Leave and prevents later ones
+		g.leave.Do(func() { g.leaveErr = errClosed }) // waits for a running Leave and prevents later ones
 		g.cancel()
 		g.ml.Shutdown()
 		g.work.Wait()

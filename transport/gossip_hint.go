@@ -62,11 +62,11 @@ func decodeHint(b []byte) (w wireHint, err error) {
 	le := binary.LittleEndian
 	switch {
 	case len(b) != hintSize:
-		return w, fmt.Errorf("%w: hint of %d bytes, want %d", ErrCorrupt, len(b), hintSize)
+		return w, fmt.Errorf("%w: hint of %d bytes, want %d", errCorrupt, len(b), hintSize)
 	case b[0] != hintVersion || b[1] != 0:
-		return w, fmt.Errorf("%w: hint of version %d, want %d", ErrCorrupt, b[0], hintVersion)
+		return w, fmt.Errorf("%w: hint of version %d, want %d", errCorrupt, b[0], hintVersion)
 	case le.Uint32(b[2:]) != crc32.Checksum(b[6:], castagnoli):
-		return w, fmt.Errorf("%w: hint checksum", ErrCorrupt)
+		return w, fmt.Errorf("%w: hint checksum", errCorrupt)
 	}
 	w.node = nodeHash(b[6:14])
 	w.stamp = le.Uint64(b[14:])
@@ -78,7 +78,7 @@ func decodeHint(b []byte) (w wireHint, err error) {
 // decodeHints reads the concatenation of hints that a node sends as its state.
 func decodeHints(b []byte) ([]wireHint, error) {
 	if len(b)%hintSize != 0 || len(b) > maxHints*hintSize {
-		return nil, fmt.Errorf("%w: state of %d bytes", ErrCorrupt, len(b))
+		return nil, fmt.Errorf("%w: state of %d bytes", errCorrupt, len(b))
 	}
 	var out []wireHint
 	for ; len(b) > 0; b = b[hintSize:] {
@@ -170,7 +170,7 @@ func (t *hintTable) setMember(name string, alive bool) {
 }
 
 // NodeMeta returns the protocol version, so that later versions can recognise this one.
-func (t *hintTable) NodeMeta(limit int) []byte { return []byte{Protocol} }
+func (t *hintTable) NodeMeta(limit int) []byte { return []byte{protocol} }
 
 func (t *hintTable) NotifyMsg(b []byte) {
 	w, err := decodeHint(b)

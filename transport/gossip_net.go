@@ -254,7 +254,7 @@ func (g *gossipNet) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	if s := g.track(c, false); s != nil {
 		return s, nil
 	}
-	return nil, ErrClosed
+	return nil, errClosed
 }
 
 func (g *gossipNet) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {

@@ -364,8 +364,8 @@ func TestGossipConfig(t *testing.T) {
 		change func(*GossipConfig)
 		is     error
 	}{
-		"no uuid":           {func(c *GossipConfig) { c.Label = "" }, ErrNoUUID},
-		"any uuid":          {func(c *GossipConfig) { c.Label = "(any)" }, ErrNoUUID},
+		"no uuid":           {func(c *GossipConfig) { c.Label = "" }, errNoUUID},
+		"any uuid":          {func(c *GossipConfig) { c.Label = "(any)" }, errNoUUID},
 		"no identity":       {func(c *GossipConfig) { c.Identity = nil }, nil},
 		"other name":        {func(c *GossipConfig) { c.Node = "b" }, nil},
 		"bad advertise":     {func(c *GossipConfig) { c.AdvertiseAddr = "nowhere" }, nil},
@@ -407,14 +407,14 @@ func TestHintCodec(t *testing.T) {
 	for i := range len(b) * 8 {
 		bad := append([]byte(nil), b...)
 		bad[i/8] ^= 1 << (i % 8)
-		if _, err := decodeHint(bad); !errors.Is(err, ErrCorrupt) {
+		if _, err := decodeHint(bad); !errors.Is(err, errCorrupt) {
 			t.Fatalf("bit %d flipped: %v, want ErrCorrupt", i, err)
 		}
 	}
 	if list, err := decodeHints(append(b, b...)); err != nil || len(list) != 2 {
 		t.Errorf("two hints are decoded as %v, %v", list, err)
 	}
-	if _, err := decodeHints(b[1:]); !errors.Is(err, ErrCorrupt) {
+	if _, err := decodeHints(b[1:]); !errors.Is(err, errCorrupt) {
 		t.Errorf("a list that is no multiple of a hint: %v, want ErrCorrupt", err)
 	}
 }

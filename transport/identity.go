@@ -195,7 +195,7 @@ func (id *Identity) WritePEM(dir string) error {
 }
 
 // ServerTLS returns the configuration of a server that accepts every node with the cluster secret, and those that the
-// Gate knows. PeerName returns the name of the client.
+// Gate knows. peerName returns the name of the client.
 func (id *Identity) ServerTLS() *tls.Config { return id.serverTLS(nil) }
 
 // serverTLS returns the server configuration for one connection. It stores the credential of the client, unless that
@@ -280,8 +280,8 @@ func (id *Identity) verify(cs tls.ConnectionState) (Credential, error) {
 	return c, fmt.Errorf("%w (%v)", ErrSecret, err)
 }
 
-// PeerName returns the node name of the other side of a verified connection.
-func PeerName(cs *tls.ConnectionState) string {
+// peerName returns the node name of the other side of a verified connection.
+func peerName(cs *tls.ConnectionState) string {
 	if cs == nil || len(cs.PeerCertificates) == 0 {
 		return ""
 	}

@@ -24,7 +24,7 @@ func newBucket(bytesPerSecond int64) *bucket {
 func (b *bucket) set(bytesPerSecond int64) {
 	if bytesPerSecond == 0 {
 		b.lim.SetLimit(rate.Inf)
-		b.lim.SetBurst(MaxFrame)
+		b.lim.SetBurst(maxFrame)
 		return
 	}
 	b.lim.SetLimit(rate.Limit(bytesPerSecond))
@@ -34,7 +34,7 @@ func (b *bucket) set(bytesPerSecond int64) {
 // pieceFor returns the largest piece to send at once: the bytes of a quarter of a second. A larger one could look like
 // a dead connection, or delay other streams.
 func pieceFor(bytesPerSecond int64) int {
-	return int(min(max(bytesPerSecond/4, 4<<10), MaxFrame))
+	return int(min(max(bytesPerSecond/4, 4<<10), maxFrame))
 }
 
 func (b *bucket) piece() int { return b.lim.Burst() }

@@ -141,7 +141,7 @@ func TestLogResumesAtTheByte(t *testing.T) {
 				if !errors.As(err, &e) || e.Peer != "hosta" || e.Resource != "r" || e.Log != testLog || e.Offset != int64(got.len()) {
 					t.Fatalf("cut at %d: the error lacks peer, resource, log or offset: %v", cut, err)
 				}
-				if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrSecret) {
+				if errors.Is(err, errCorrupt) || errors.Is(err, ErrSecret) {
 					t.Fatalf("cut at %d: a cut is neither corruption nor a wrong secret: %v", cut, err)
 				}
 				if got.len() == before {
@@ -201,7 +201,7 @@ func TestLogCutAtEveryFrameBorder(t *testing.T) {
 				t.Errorf("cut at %d: %d bytes were accepted, want %d", cut, n, want)
 			}
 			truncated(err, "x")
-			if !errors.Is(truncated(err, "x"), ErrTruncated) {
+			if !errors.Is(truncated(err, "x"), errTruncated) {
 				t.Errorf("cut at %d: %v, want ErrTruncated", cut, err)
 			}
 		}
@@ -347,7 +347,7 @@ func TestLogBitFlips(t *testing.T) {
 			if err == nil {
 				break
 			}
-			if errors.Is(err, ErrCorrupt) {
+			if errors.Is(err, errCorrupt) {
 				corrupt++
 			}
 			if tries > 500 {
@@ -425,7 +425,7 @@ func TestLogFrameChecks(t *testing.T) {
 		{"heartbeat", frame{flags: flagHeartbeat, offset: 10, durable: 12}, true},
 		{"heartbeat with data", frame{flags: flagHeartbeat, offset: 10, durable: 15, payload: []byte("hello")}, false},
 	} {
-		if err := checkLogFrame(c.f, 10, 12, stripe{}); (err == nil) != c.ok || (err != nil && !errors.Is(err, ErrCorrupt)) {
+		if err := checkLogFrame(c.f, 10, 12, stripe{}); (err == nil) != c.ok || (err != nil && !errors.Is(err, errCorrupt)) {
 			t.Errorf("%s: %v, want accepted: %v", c.name, err, c.ok)
 		}
 	}

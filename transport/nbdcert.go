@@ -79,7 +79,7 @@ func (a *NBDAuthority) issue(name string, usage x509.ExtKeyUsage, hosts []string
 // server's certificate contains hosts and the address that the client has connected to, so that clients can verify it.
 func (a *NBDAuthority) ServerTLS(node string, hosts ...string) *tls.Config {
 	// The certificate is made for each connection, because the machine can get new addresses.
-	base := NBDServerTLS(a.roots, tls.Certificate{})
+	base := nbdServerTLS(a.roots, tls.Certificate{})
 	base.Time = func() time.Time { return verifyTime }
 	base.Certificates = nil
 	base.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -93,8 +93,8 @@ func (a *NBDAuthority) ServerTLS(node string, hosts ...string) *tls.Config {
 	return base
 }
 
-// NBDServerTLS returns the configuration of an NBD server with the given certificates.
-func NBDServerTLS(clients *x509.CertPool, cert tls.Certificate) *tls.Config {
+// nbdServerTLS returns the configuration of an NBD server with the given certificates.
+func nbdServerTLS(clients *x509.CertPool, cert tls.Certificate) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS12, // GnuTLS of old clients
 		Certificates:           []tls.Certificate{cert},
@@ -118,7 +118,7 @@ func LoadNBDServerTLS(certFile, keyFile, caFile string) (*tls.Config, error) {
 	if !pool.AppendCertsFromPEM(b) {
 		return nil, fmt.Errorf("authority of NBD clients: %s has no certificate in PEM form", caFile)
 	}
-	return NBDServerTLS(pool, cert), nil
+	return nbdServerTLS(pool, cert), nil
 }
 
 // WriteClient makes a key and a certificate for the client name. It writes them and the authority's certificate into

@@ -180,7 +180,7 @@ func (p *Peer) handshake(ctx context.Context, conn net.Conn) (*tls.Conn, error) 
 // callContext returns a context that ends with ctx and with the Peer.
 func (p *Peer) callContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(p.ctx, func() { cancel(ErrClosed) })
+	stop := context.AfterFunc(p.ctx, func() { cancel(errClosed) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
@@ -189,7 +189,7 @@ func (p *Peer) Close() error {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	p.cancel(ErrClosed)
+	p.cancel(errClosed)
 	p.calls.Wait()
 	p.closeIdleConns()
 	return nil
@@ -237,7 +237,7 @@ func (p *Peer) start(ctx context.Context, q request) (*exchange, error) {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
-		return nil, ErrClosed
+		return nil, errClosed
 	}
 	p.calls.Add(1)
 	p.mu.Unlock()
@@ -336,10 +336,10 @@ func (p *Peer) json(ctx context.Context, q request, limit int64, into any) error
 		return truncated(err, "in a reply")
 	}
 	if int64(len(b)) > limit {
-		return fmt.Errorf("%w: reply longer than %d bytes", ErrCorrupt, limit)
+		return fmt.Errorf("%w: reply longer than %d bytes", errCorrupt, limit)
 	}
 	if err := json.Unmarshal(b, into); err != nil {
-		return fmt.Errorf("%w: reply: %v", ErrCorrupt, err)
+		return fmt.Errorf("%w: reply: %v", errCorrupt, err)
 	}
 	return nil
 }
@@ -355,7 +355,7 @@ func (p *Peer) wrapError(ctx context.Context, e Error, err error) error {
 		return context.Cause(ctx)
 	}
 	if p.ctx.Err() != nil {
-		return ErrClosed
+		return errClosed
 	}
 	e.Peer = p.name
 	e.Addr = p.addr
@@ -370,23 +370,23 @@ func (p *Peer) wrapError(ctx context.Context, e Error, err error) error {
 		p.closeIdleConns()
 	case errors.As(err, &recErr), errors.As(err, &netErr) && netErr.Op == "local error":
 		// TLS has received a record that the peer cannot have sent.
-		e.Err = fmt.Errorf("%w: %v", ErrCorrupt, err)
+		e.Err = fmt.Errorf("%w: %v", errCorrupt, err)
 	case errors.As(err, &netErr) && netErr.Op == "remote error":
 		e.Err = fmt.Errorf("%w (it says: %v)", ErrSecret, netErr.Err)
 		e.Hint = "it refused our certificate; compare the secret files of both nodes"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		e.Err = ErrTruncated
+		e.Err = errTruncated
 	}
 	return &e
 }
 
 // Hello sends information about this node and returns that of the peer, which may refuse.
 func (p *Peer) Hello(ctx context.Context, h Hello) (Hello, error) {
-	h.Protocol = Protocol
+	h.Protocol = protocol
 	var out Hello
 	err := p.json(ctx, request{method: "POST", path: "/v1/hello", body: h}, maxSmallBody, &out)
-	if err == nil && out.Protocol != Protocol {
-		err = fmt.Errorf("%w: it speaks protocol %d, this is protocol %d", ErrRefused, out.Protocol, Protocol)
+	if err == nil && out.Protocol != protocol {
+		err = fmt.Errorf("%w: it speaks protocol %d, this is protocol %d", ErrRefused, out.Protocol, protocol)
 	}
 	return out, p.wrapError(ctx, Error{Op: "hello"}, err)
 }
@@ -414,7 +414,7 @@ func (w *wireDigests) decode() (root [16]byte, dirs map[string][16]byte, err err
 	sum := func(text string) (out [16]byte) {
 		b, herr := hex.DecodeString(text)
 		if herr != nil || len(b) != len(out) {
-			err = fmt.Errorf("%w: digest %.40q", ErrCorrupt, text)
+			err = fmt.Errorf("%w: digest %.40q", errCorrupt, text)
 		}
 		copy(out[:], b)
 		return out

@@ -40,7 +40,7 @@ func (p *Peer) Log(ctx context.Context, resource, log string, off int64,
 	defer x.done()
 	defer fr.release()
 	defer p.setIdle(x, false)
-	fr.place = PlacerOf(ctx)
+	fr.place = placerOf(ctx)
 	var substreams *netpath.BundleReader
 	defer func() {
 		if substreams != nil {
@@ -93,7 +93,7 @@ func (p *Peer) subscribe(ctx context.Context, e Error, query url.Values) (*excha
 		return nil, nil, err
 	}
 	x.setReadTimeout(silentHeartbeats * p.cfg.HeartbeatInterval)
-	return x, &frameReader{r: x.Body, decoders: decoders, arrived: ArrivalObserverOf(ctx)}, nil
+	return x, &frameReader{r: x.Body, decoders: decoders, arrived: arrivalObserverOf(ctx)}, nil
 }
 
 // claimSubstream reports whether a subscription may take the connection of a former substream, which saves two round
@@ -134,7 +134,7 @@ func (fr *frameReader) nextLog(next, durable int64, part stripe) (frame, error) 
 	f, err := fr.next()
 	switch {
 	case errors.Is(err, netpath.ErrMalformedBundle):
-		return f, fmt.Errorf("%w: %v", ErrCorrupt, err)
+		return f, fmt.Errorf("%w: %v", errCorrupt, err)
 	case err != nil:
 		return f, truncated(err, "before the end of the log")
 	case f.flags&flagError != 0:
@@ -151,17 +151,17 @@ func checkLogFrame(f frame, next, durable int64, part stripe) error {
 	}
 	switch {
 	case f.offset != next:
-		return fmt.Errorf("%w: frame for offset %d", ErrCorrupt, f.offset)
+		return fmt.Errorf("%w: frame for offset %d", errCorrupt, f.offset)
 	case f.durable < end:
-		return fmt.Errorf("%w: bytes up to %d, but only %d are durable", ErrCorrupt, end, f.durable)
+		return fmt.Errorf("%w: bytes up to %d, but only %d are durable", errCorrupt, end, f.durable)
 	case f.durable < durable:
-		return fmt.Errorf("%w: durable length has shrunk from %d to %d", ErrCorrupt, durable, f.durable)
+		return fmt.Errorf("%w: durable length has shrunk from %d to %d", errCorrupt, durable, f.durable)
 	case int64(len(f.payload)) > part.room(f.offset):
-		return fmt.Errorf("%w: %d bytes for offset %d do not belong to part %v", ErrCorrupt, len(f.payload), f.offset, part)
+		return fmt.Errorf("%w: %d bytes for offset %d do not belong to part %v", errCorrupt, len(f.payload), f.offset, part)
 	case f.flags&flagSealed != 0 && end != f.durable:
-		return fmt.Errorf("%w: sealed at %d of %d", ErrCorrupt, end, f.durable)
+		return fmt.Errorf("%w: sealed at %d of %d", errCorrupt, end, f.durable)
 	case f.flags&flagHeartbeat != 0 && (len(f.payload) > 0 || f.flags&flagSealed != 0):
-		return fmt.Errorf("%w: heartbeat with content", ErrCorrupt)
+		return fmt.Errorf("%w: heartbeat with content", errCorrupt)
 	}
 	return nil
 }

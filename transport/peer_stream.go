@@ -122,7 +122,7 @@ func (p *Peer) TreeStream(ctx context.Context, epoch, seq uint64, f func(entries
 		case l.line.Type == lineError:
 			return p.wrapError(ctx, e, l.line.err())
 		case l.line.Type == lineEnd:
-			return p.wrapError(ctx, e, fmt.Errorf("%w: end of a stream that has none", ErrCorrupt))
+			return p.wrapError(ctx, e, fmt.Errorf("%w: end of a stream that has none", errCorrupt))
 		}
 		next := l.coalesce(feed)
 		if err := f(l.entries, l.line.Epoch, l.line.Seq, l.line.Type == lineResync); err != nil {
@@ -184,7 +184,7 @@ func lastPerLink(list []TreeEntry) []TreeEntry {
 func decodeError(payload []byte) error {
 	var we wireError
 	if err := json.Unmarshal(payload, &we); err != nil {
-		return fmt.Errorf("%w: error text: %v", ErrCorrupt, err)
+		return fmt.Errorf("%w: error text: %v", errCorrupt, err)
 	}
 	return we.err()
 }
@@ -251,7 +251,7 @@ func (p *Peer) Zeros(ctx context.Context, resource string, off, length int64) (i
 	}
 	n := binary.BigEndian.Uint64(b[:])
 	if n > uint64(length) {
-		return 0, Position{}, p.wrapError(ctx, e, fmt.Errorf("%w: %d bytes of zeros in a range of %d", ErrCorrupt, n, length))
+		return 0, Position{}, p.wrapError(ctx, e, fmt.Errorf("%w: %d bytes of zeros in a range of %d", errCorrupt, n, length))
 	}
 	return int64(n), pos, nil
 }
@@ -269,7 +269,7 @@ func (p *Peer) bulkUpTo(ctx context.Context, e Error, path string, q url.Values,
 		return readReply(fr, 0, func(data []byte) error {
 			reply = append(reply, data...)
 			if int64(len(reply)) > limit {
-				return fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, limit)
+				return fmt.Errorf("%w: more than the %d bytes asked for", errCorrupt, limit)
 			}
 			return nil
 		})
@@ -304,13 +304,13 @@ func readBulk(fr *frameReader, off int64, b []byte) (Position, error) {
 	done := 0
 	pos, err := readReply(fr, off, func(data []byte) error {
 		if len(data) > len(b)-done {
-			return fmt.Errorf("%w: more than the %d bytes asked for", ErrCorrupt, len(b))
+			return fmt.Errorf("%w: more than the %d bytes asked for", errCorrupt, len(b))
 		}
 		done += copy(b[done:], data)
 		return nil
 	})
 	if err == nil && done != len(b) {
-		return Position{}, fmt.Errorf("%w: %d bytes, want %d", ErrCorrupt, done, len(b))
+		return Position{}, fmt.Errorf("%w: %d bytes, want %d", errCorrupt, done, len(b))
 	}
 	return pos, err
 }
@@ -329,10 +329,10 @@ func readReply(fr *frameReader, off int64, take func([]byte) error) (pos Positio
 		case f.flags&flagHeartbeat != 0:
 			continue
 		case f.offset != off:
-			return pos, fmt.Errorf("%w: frame for offset %d, want %d", ErrCorrupt, f.offset, off)
+			return pos, fmt.Errorf("%w: frame for offset %d, want %d", errCorrupt, f.offset, off)
 		case f.flags&flagSealed != 0:
 			if err := json.Unmarshal(f.payload, &pos); err != nil {
-				return pos, fmt.Errorf("%w: position: %v", ErrCorrupt, err)
+				return pos, fmt.Errorf("%w: position: %v", errCorrupt, err)
 			}
 			return pos, nil
 		}

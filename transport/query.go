@@ -55,7 +55,7 @@ func (p *Peer) Query(ctx context.Context, resource string, q blockquery.SyncQuer
 		return readReply(fr, 0, func(data []byte) error {
 			room -= len(data)
 			if room < 0 {
-				return fmt.Errorf("%w: answer of more than %d bytes", ErrCorrupt, blockquery.MaxSyncAnswer)
+				return fmt.Errorf("%w: answer of more than %d bytes", errCorrupt, blockquery.MaxSyncAnswer)
 			}
 			take(data)
 			return nil

@@ -48,7 +48,7 @@ func TestQuery(t *testing.T) {
 			t.Errorf("a read of 2 MiB: %v", err)
 		}
 		q.Kind = blockquery.Extents
-		if _, err := w.peer.Query(t.Context(), "r", checked(t, q), func([]byte) {}); !errors.Is(err, ErrCorrupt) {
+		if _, err := w.peer.Query(t.Context(), "r", checked(t, q), func([]byte) {}); !errors.Is(err, errCorrupt) {
 			t.Errorf("an answer of 2 MiB: %v", err)
 		}
 	})

@@ -127,7 +127,7 @@ func (w debugWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Serve accepts connections on l (without TLS, which it adds) until Close, and then returns ErrClosed. It may be called
+// Serve accepts connections on l (without TLS, which it adds) until Close, and then returns errClosed. It may be called
 // for several listeners.
 func (s *Server) Serve(l net.Listener) error {
 	if s.cfgErr != nil {
@@ -139,7 +139,7 @@ func (s *Server) Serve(l net.Listener) error {
 	if s.closed {
 		s.mu.Unlock()
 		l.Close()
-		return ErrClosed
+		return errClosed
 	}
 	s.listeners[g] = struct{}{}
 	s.work.Add(1)
@@ -254,7 +254,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, class Class, boun
 	s.work.Add(1)
 	s.mu.Unlock()
 	defer s.work.Done()
-	c := &call{s: s, w: w, r: r, ctx: r.Context(), peer: PeerName(r.TLS), class: class}
+	c := &call{s: s, w: w, r: r, ctx: r.Context(), peer: peerName(r.TLS), class: class}
 	// authListener passes only such connections to net/http.
 	c.conn = r.Context().Value(connKey{}).(*timeoutConn)
 	defer func() {
@@ -438,7 +438,7 @@ func (c *call) rateLimit() float64 {
 
 // maxPiece returns the largest piece to send at once.
 func (c *call) maxPiece() int {
-	n := MaxFrame
+	n := maxFrame
 	for _, b := range c.limits {
 		n = min(n, b.piece())
 	}

@@ -159,7 +159,7 @@ func (fw *frameWriter) heartbeat() error {
 func (fw *frameWriter) sendData(f frame) error {
 	raw := len(f.payload)
 	if m := fw.compressor.choose(raw, fw.accepted, fw.c.rateLimit()); m != uncompressed {
-		room := getBuffer(min(raw+zstdGrowth, MaxFrame))
+		room := getBuffer(min(raw+zstdGrowth, maxFrame))
 		defer putBuffer(room)
 		packed, flag, err := fw.compress(m, *room, f.payload)
 		if err != nil {

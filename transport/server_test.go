@@ -294,13 +294,13 @@ func TestWrongReplies(t *testing.T) {
 		answer string
 		is     error
 	}{
-		{"nothing", "", ErrTruncated},
-		{"garbage", strings.Repeat("garbage ", 100), ErrCorrupt},
-		{"wrong offset", string(encodeFrame(frame{offset: 1, durable: 10, payload: []byte("x")})), ErrCorrupt},
-		{"too much", string(encodeFrame(frame{offset: 0, durable: 9, payload: make([]byte, 100)})), ErrCorrupt},
-		{"early end", string(encodeFrame(frame{flags: flagSealed, offset: 0, durable: 5})), ErrCorrupt},
-		{"compressed", string(encodeFrame(frame{flags: flagCompressed, durable: 5, payload: []byte("x")})), ErrCorrupt},
-		{"bad error", string(encodeFrame(frame{flags: flagError, payload: []byte("x")})), ErrCorrupt},
+		{"nothing", "", errTruncated},
+		{"garbage", strings.Repeat("garbage ", 100), errCorrupt},
+		{"wrong offset", string(encodeFrame(frame{offset: 1, durable: 10, payload: []byte("x")})), errCorrupt},
+		{"too much", string(encodeFrame(frame{offset: 0, durable: 9, payload: make([]byte, 100)})), errCorrupt},
+		{"early end", string(encodeFrame(frame{flags: flagSealed, offset: 0, durable: 5})), errCorrupt},
+		{"compressed", string(encodeFrame(frame{flags: flagCompressed, durable: 5, payload: []byte("x")})), errCorrupt},
+		{"bad error", string(encodeFrame(frame{flags: flagError, payload: []byte("x")})), errCorrupt},
 	} {
 		answer.Store([]byte(c.answer))
 		if err := p.Log(ctx, "r", testLog, 0, never); !errors.Is(err, c.is) {
@@ -401,7 +401,7 @@ func TestClose(t *testing.T) {
 			w.server.Close()
 		}
 		for range 3 {
-			if err := <-errs; err == nil || (side == "peer") != errors.Is(err, ErrClosed) || errors.Is(err, ErrCorrupt) || errors.Is(err, ErrSecret) {
+			if err := <-errs; err == nil || (side == "peer") != errors.Is(err, errClosed) || errors.Is(err, errCorrupt) || errors.Is(err, ErrSecret) {
 				t.Errorf("%s closed: a call returned %v", side, err)
 			}
 		}
@@ -409,7 +409,7 @@ func TestClose(t *testing.T) {
 			t.Errorf("%s: close took %v", side, took)
 		}
 		if side == "peer" {
-			if err := w.peer.Nudge(t.Context()); !errors.Is(err, ErrClosed) {
+			if err := w.peer.Nudge(t.Context()); !errors.Is(err, errClosed) {
 				t.Errorf("call after Close: %v, want ErrClosed", err)
 			}
 		}
@@ -573,7 +573,7 @@ func TestChanges(t *testing.T) {
 	}
 	want = want[:99]
 	w.h.sectors = nil
-	if _, _, err := w.peer.Changes(ctx, "r", 1<<41, 100, since); !errors.Is(err, ErrCorrupt) {
+	if _, _, err := w.peer.Changes(ctx, "r", 1<<41, 100, since); !errors.Is(err, errCorrupt) {
 		t.Errorf("a short bitmap: %v, want ErrCorrupt", err)
 	}
 	for _, c := range []struct {

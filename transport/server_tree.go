@@ -18,7 +18,7 @@ const maxSmallBody = 64 << 10
 // index describes the node and its endpoints, for a user with curl.
 func (c *call) index() error {
 	return c.reply(map[string]any{
-		"node": c.s.id.node, "protocol": Protocol, "you_are": c.peer,
+		"node": c.s.id.node, "protocol": protocol, "you_are": c.peer,
 		"time": time.Now().UTC().Format(time.RFC3339Nano),
 		"endpoints": []string{
 			"POST /v1/hello", "POST /v1/redeem", "POST /v1/nudge",
@@ -41,14 +41,14 @@ func (c *call) hello() error {
 	if in.Node != c.peer {
 		return fmt.Errorf("%w: hello of node %q over a connection of node %s", ErrRefused, in.Node, c.peer)
 	}
-	if in.Protocol != Protocol {
-		return fmt.Errorf("%w: node %s speaks protocol %d, this is protocol %d", ErrRefused, c.peer, in.Protocol, Protocol)
+	if in.Protocol != protocol {
+		return fmt.Errorf("%w: node %s speaks protocol %d, this is protocol %d", ErrRefused, c.peer, in.Protocol, protocol)
 	}
 	out, err := c.s.h.Hello(c.ctx, c.peer, in)
 	if err != nil {
 		return err
 	}
-	out.Protocol = Protocol
+	out.Protocol = protocol
 	return c.reply(out)
 }
 

@@ -109,7 +109,7 @@ func (p *Peer) logStriped(ctx context.Context, e Error, deliver func(off int64, 
 		}
 		if f.offset != e.Offset {
 			reader.released <- struct{}{}
-			return p.wrapError(ctx, e, fmt.Errorf("%w: part %v ends at %d", ErrCorrupt, reader.stripe, f.offset))
+			return p.wrapError(ctx, e, fmt.Errorf("%w: part %v ends at %d", errCorrupt, reader.stripe, f.offset))
 		}
 		// One connection can know a greater durable length than the next.
 		durable = max(durable, f.durable)

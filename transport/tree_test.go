@@ -162,7 +162,7 @@ func TestTreeStreamHalfOpenAndSuperseded(t *testing.T) {
 			t.Errorf("the older of two streams ended with %v, want ErrSuperseded", err)
 		}
 		w.server.Close()
-		if err := <-done; err == nil || errors.Is(err, ErrClosed) || errors.Is(err, ErrCorrupt) {
+		if err := <-done; err == nil || errors.Is(err, errClosed) || errors.Is(err, errCorrupt) {
 			t.Errorf("the stream of a closed server ended with %v", err)
 		}
 		w.closeNow()
@@ -240,7 +240,7 @@ func TestTreeRequests(t *testing.T) {
 		{"primary", "hosta", 1, nil},
 		{"a/b/c", "\xff\xfe not utf-8 \x01", 1<<62 + 1, nil},
 		{"dir/\xc3(", "<&>\"\\\u2028", 3, nil},
-		{"x", strings.Repeat("\x01", MaxValue), 4, nil},
+		{"x", strings.Repeat("\x01", maxValue), 4, nil},
 	}
 	w.h.add(odd...)
 	entries, epoch, seq, ok, err := w.peer.TreeSince(ctx, w.h.epoch, 0)
@@ -278,14 +278,14 @@ func TestHello(t *testing.T) {
 	in := Hello{Node: "hostb", UUID: "(any)", Addr: "10.0.0.2:7777", AddrStamp: 1<<63 - 1, Epoch: 1<<64 - 1, Seq: 5, Version: "1.2"}
 	w.h.hello = func(peer string, h Hello) (Hello, error) {
 		want := in
-		want.Protocol = Protocol
+		want.Protocol = protocol
 		if peer != "hostb" || h != want {
 			t.Errorf("the handler got a hello of %s: %+v", peer, h)
 		}
 		return Hello{Node: "hosta", UUID: testUUID, Epoch: 9}, nil
 	}
 	out, err := w.peer.Hello(t.Context(), in)
-	if err != nil || out != (Hello{Node: "hosta", UUID: testUUID, Epoch: 9, Protocol: Protocol}) {
+	if err != nil || out != (Hello{Node: "hosta", UUID: testUUID, Epoch: 9, Protocol: protocol}) {
 		t.Errorf("Hello returned %+v, %v", out, err)
 	}
 	w.h.hello = func(string, Hello) (Hello, error) { return Hello{}, errors.New("uuid mismatch: mine is X") }
@@ -302,8 +302,8 @@ func TestHello(t *testing.T) {
 func TestBadEntriesAreRefusedOneByOne(t *testing.T) {
 	bad := []TreeEntry{
 		{"", "v", 1, nil}, {"/abs", "v", 1, nil}, {"a/../b", "v", 1, nil}, {"a//b", "v", 1, nil}, {"a/", "v", 1, nil}, {".", "v", 1, nil},
-		{"a\nb", "v", 1, nil}, {"a\x00b", "v", 1, nil}, {"v", "", 1, nil}, {"v", "a\x00b", 1, nil}, {"v", strings.Repeat("x", MaxValue+1), 1, nil},
-		{strings.Repeat("x", MaxPath+1), "v", 1, nil}, {"v", "v", -1, nil}, {strings.Repeat("d/", maxDepth) + "x", "v", 1, nil}, {strings.Repeat("n", 256), "v", 1, nil},
+		{"a\nb", "v", 1, nil}, {"a\x00b", "v", 1, nil}, {"v", "", 1, nil}, {"v", "a\x00b", 1, nil}, {"v", strings.Repeat("x", maxValue+1), 1, nil},
+		{strings.Repeat("x", maxPath+1), "v", 1, nil}, {"v", "v", -1, nil}, {strings.Repeat("d/", maxDepth) + "x", "v", 1, nil}, {strings.Repeat("n", 256), "v", 1, nil},
 	}
 	good := TreeEntry{"resource-r/primary", "hosta", 1, nil}
 	list := append([]TreeEntry{good}, append(bad, good)...)
@@ -330,7 +330,7 @@ func TestBadEntriesAreRefusedOneByOne(t *testing.T) {
 func TestTreeLinesAreBounded(t *testing.T) {
 	var list []TreeEntry
 	for i := range 100 {
-		list = append(list, TreeEntry{fmt.Sprintf("d/%d", i), strings.Repeat("\x02", MaxValue), 5, nil})
+		list = append(list, TreeEntry{fmt.Sprintf("d/%d", i), strings.Repeat("\x02", maxValue), 5, nil})
 	}
 	lines := treeLines(list, 1, 10, 2, 20)
 	total := 0
@@ -367,13 +367,13 @@ func TestTreeLineDamage(t *testing.T) {
 		is   error
 	}{
 		{"empty", nil, io.EOF},
-		{"cut", good[:len(good)-1], ErrTruncated},
-		{"cut early", good[:1], ErrTruncated},
-		{"garbage", []byte("GET / HTTP/1.1\n"), ErrCorrupt},
-		{"unknown type", []byte(`{"type":"surprise"}` + "\n"), ErrCorrupt},
-		{"no type", []byte("{}\n"), ErrCorrupt},
-		{"too long", bytes.Repeat([]byte("x"), maxLine+100<<10), ErrCorrupt},
-		{"number too large", []byte(`{"type":"entries","seq":"99999999999999999999999"}` + "\n"), ErrCorrupt},
+		{"cut", good[:len(good)-1], errTruncated},
+		{"cut early", good[:1], errTruncated},
+		{"garbage", []byte("GET / HTTP/1.1\n"), errCorrupt},
+		{"unknown type", []byte(`{"type":"surprise"}` + "\n"), errCorrupt},
+		{"no type", []byte("{}\n"), errCorrupt},
+		{"too long", bytes.Repeat([]byte("x"), maxLine+100<<10), errCorrupt},
+		{"number too large", []byte(`{"type":"entries","seq":"99999999999999999999999"}` + "\n"), errCorrupt},
 	} {
 		_, _, err := newLineReader(bytes.NewReader(c.in), func(error) {}).next()
 		if !errors.Is(err, c.is) {
@@ -397,7 +397,7 @@ func FuzzTreeLine(f *testing.F) {
 		for {
 			line, entries, err := lr.next()
 			if err != nil {
-				if err != io.EOF && !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrTruncated) {
+				if err != io.EOF && !errors.Is(err, errCorrupt) && !errors.Is(err, errTruncated) {
 					t.Fatalf("unclassified error %v", err)
 				}
 				return
@@ -406,7 +406,7 @@ func FuzzTreeLine(f *testing.F) {
 				_ = line.err().Error()
 			}
 			for _, e := range entries {
-				if e.Path == "" || strings.HasPrefix(e.Path, "/") || strings.Contains("/"+e.Path+"/", "/../") || len(e.Value) > MaxValue || e.Value == "" || strings.ContainsRune(e.Value, 0) {
+				if e.Path == "" || strings.HasPrefix(e.Path, "/") || strings.Contains("/"+e.Path+"/", "/../") || len(e.Value) > maxValue || e.Value == "" || strings.ContainsRune(e.Value, 0) {
 					t.Fatalf("accepted %q -> %q", e.Path, e.Value)
 				}
 				// An accepted entry is the same after encoding and decoding.

@@ -14,8 +14,8 @@ import (
 
 // Limits of the tree exchange.
 const (
-	MaxPath  = 1024
-	MaxValue = 4096 // bytes of a symlink's text
+	maxPath  = 1024
+	maxValue = 4096 // bytes of a symlink's text
 	maxDepth = 16
 	// maxLine is the maximum of bytes in one line of a tree reply, and so of the memory that it needs. A sender ends a
 	// line at targetLine; one entry is far smaller than the difference.
@@ -87,8 +87,8 @@ func checkEntry(e TreeEntry) error {
 		return err
 	}
 	switch {
-	case e.Value == "" || len(e.Value) > MaxValue:
-		return fmt.Errorf("%w: link %q has a value of %d bytes, want 1 to %d", ErrRefused, e.Path, len(e.Value), MaxValue)
+	case e.Value == "" || len(e.Value) > maxValue:
+		return fmt.Errorf("%w: link %q has a value of %d bytes, want 1 to %d", ErrRefused, e.Path, len(e.Value), maxValue)
 	case strings.IndexByte(e.Value, 0) >= 0:
 		return fmt.Errorf("%w: link %q has a value with a NUL byte", ErrRefused, e.Path)
 	case e.Stamp < 0:
@@ -98,8 +98,8 @@ func checkEntry(e TreeEntry) error {
 }
 
 func checkPath(path string) error {
-	if path == "" || len(path) > MaxPath {
-		return fmt.Errorf("%w: link path of %d bytes, want 1 to %d", ErrRefused, len(path), MaxPath)
+	if path == "" || len(path) > maxPath {
+		return fmt.Errorf("%w: link path of %d bytes, want 1 to %d", ErrRefused, len(path), maxPath)
 	}
 	depth := 0
 	for part := range strings.SplitSeq(path, "/") {
@@ -157,7 +157,7 @@ func (line *treeLine) add(e TreeEntry) (size int) {
 		}
 	}
 	line.Entries = append(line.Entries, w)
-	return size + 112 + 6*min(len(e.Path), MaxPath) + 6*min(len(e.Value), MaxValue)
+	return size + 112 + 6*min(len(e.Path), maxPath) + 6*min(len(e.Value), maxValue)
 }
 
 // lineReader reads lines of a tree reply. It calls refused for each entry that can never be a link; the other entries
@@ -179,12 +179,12 @@ func (lr *lineReader) next() (treeLine, []TreeEntry, error) {
 	}
 	var line treeLine
 	if err := json.Unmarshal(raw, &line); err != nil {
-		return treeLine{}, nil, fmt.Errorf("%w: tree line: %v", ErrCorrupt, err)
+		return treeLine{}, nil, fmt.Errorf("%w: tree line: %v", errCorrupt, err)
 	}
 	switch line.Type {
 	case lineEntries, lineResync, lineHeartbeat, lineEnd, lineError:
 	default:
-		return treeLine{}, nil, fmt.Errorf("%w: tree line of unknown type %q", ErrCorrupt, line.Type)
+		return treeLine{}, nil, fmt.Errorf("%w: tree line of unknown type %q", errCorrupt, line.Type)
 	}
 	entries := make([]TreeEntry, 0, len(line.Entries))
 	for _, w := range line.Entries {
@@ -213,7 +213,7 @@ func (lr *lineReader) line() ([]byte, error) {
 		case errors.Is(err, bufio.ErrBufferFull):
 			long = append(long, part...)
 			if len(long) > maxLine {
-				return nil, fmt.Errorf("%w: tree line longer than %d bytes", ErrCorrupt, maxLine)
+				return nil, fmt.Errorf("%w: tree line longer than %d bytes", errCorrupt, maxLine)
 			}
 		case err == io.EOF && len(long)+len(part) == 0:
 			return nil, io.EOF

@@ -26,10 +26,10 @@ const acceptZstd = "zstd"
 const (
 	historyWindow    = 8 << 20 // a receiver refuses a larger one
 	maxHistories     = 6
-	frameWindow      = MaxFrame
+	frameWindow      = maxFrame
 	maxFrameEncoders = 3
 	// maxZstdContent leaves room in a frame for content that does not shrink.
-	maxZstdContent = MaxFrame - zstdGrowth
+	maxZstdContent = maxFrame - zstdGrowth
 	zstdGrowth     = 4096
 )
 

@@ -134,7 +134,7 @@ func TestEncoderMemory(t *testing.T) {
 	if all := maxHistories*size(historyWindow) + maxFrameEncoders*size(frameWindow); all > 128<<20 {
 		t.Errorf("the encoders of a server take %d MiB", all>>20)
 	}
-	if n := len(zstdPayload(t, historyWindow, randomBytes(1, maxZstdContent))); n > MaxFrame {
+	if n := len(zstdPayload(t, historyWindow, randomBytes(1, maxZstdContent))); n > maxFrame {
 		t.Errorf("noise becomes a frame of %d bytes", n)
 	}
 }
@@ -144,7 +144,7 @@ func readZstd(flags uint32, payload []byte) (frame, error) {
 }
 
 func TestZstdRefuses(t *testing.T) {
-	raw, zeros := text(64<<10), make([]byte, 4*MaxFrame)
+	raw, zeros := text(64<<10), make([]byte, 4*maxFrame)
 	good, bomb := zstdPayload(t, historyWindow, raw), zstdPayload(t, frameWindow, zeros)
 	if f, err := readZstd(flagZstd, good); err != nil || !bytes.Equal(f.payload, raw) {
 		t.Fatalf("sound frame: %v", err)
@@ -155,13 +155,13 @@ func TestZstdRefuses(t *testing.T) {
 		"one byte more":            append(bytes.Clone(good), 0),
 		"other content":            reseal(len(raw), 1, good[compressHeader:]),
 		"bomb":                     bomb,
-		"bomb with a smaller size": reseal(MaxFrame, crc32.Checksum(zeros[:MaxFrame], castagnoli), bomb[compressHeader:]),
+		"bomb with a smaller size": reseal(maxFrame, crc32.Checksum(zeros[:maxFrame], castagnoli), bomb[compressHeader:]),
 	} {
-		if _, err := readZstd(flagZstd, payload); !errors.Is(err, ErrCorrupt) {
+		if _, err := readZstd(flagZstd, payload); !errors.Is(err, errCorrupt) {
 			t.Errorf("%s: %v, want ErrCorrupt", name, err)
 		}
 	}
-	if _, err := readZstd(flagZstd|flagCompressed, good); !errors.Is(err, ErrCorrupt) {
+	if _, err := readZstd(flagZstd|flagCompressed, good); !errors.Is(err, errCorrupt) {
 		t.Errorf("two methods: %v, want ErrCorrupt", err)
 	}
 }
@@ -169,7 +169,7 @@ func TestZstdRefuses(t *testing.T) {
 func FuzzZstdFrame(f *testing.F) {
 	f.Add(zstdPayload(f, frameWindow, text(1000)))
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		if got, err := readZstd(flagZstd, payload); (err != nil && !errors.Is(err, ErrCorrupt)) || len(got.payload) > MaxFrame {
+		if got, err := readZstd(flagZstd, payload); (err != nil && !errors.Is(err, errCorrupt)) || len(got.payload) > maxFrame {
 			t.Fatalf("%v with %d bytes", err, len(got.payload))
 		}
 	})

@@ -196,7 +196,7 @@ func engine(t *testing.T, geo spindle.Geometry, l load, tune func(*device.Engine
 		chain, err := logfile.OpenChain(fsys, "/log")
 		check(t, err)
 		cfg := device.DefaultEngineConfig()
-		cfg.Resource, cfg.Host, cfg.Disk, cfg.Chain, cfg.Size, cfg.Journal = "r", "a", disk, chain, dataSize, &journal{}
+		cfg.Resource, cfg.Host, cfg.Disk, cfg.Chain, cfg.Size, cfg.Positions = "r", "a", disk, chain, dataSize, &journal{}
 		cfg.Log = slog.New(slog.DiscardHandler)
 		if tune != nil {
 			tune(&cfg)

@@ -10,7 +10,7 @@ import (
 
 // beginRecord lets the event log record an operation of a program. marsadm records its own commands.
 func (c *Client) beginRecord(s *control.Session, a rules.Access) (end func(result error)) {
-	if c.session != nil || a.ReadOnly || s.DryRun {
+	if a.ReadOnly || s.DryRun {
 		return func(error) {}
 	}
 	command := control.AuditedCommand{Name: s.Command, Program: filepath.Base(os.Args[0]), IsCall: true, Getenv: s.Env.Getenv, Now: s.Env.Now}

@@ -24,15 +24,11 @@ type Config struct {
 
 // Client administers the cluster from one node. Its methods are the commands of marsadm.
 type Client struct {
-	config  Config
-	session *control.Session // of marsadm; nil: each operation opens its own
+	config Config
 }
 
 // New returns a client. It holds no resources: each operation opens the tree.
 func New(config Config) *Client { return &Client{config: config} }
-
-// marsadm gets its clients in this way, so that the API shows no internal type.
-func init() { control.NewClient = func(s *control.Session) any { return &Client{session: s} } }
 
 // Options are the options that all operations have.
 type Options struct {
@@ -52,13 +48,6 @@ type Result struct {
 
 // open returns the session of one operation.
 func (c *Client) open(name string, a rules.Access, o Options) (*control.Session, error) {
-	if c.session != nil {
-		s := *c.session
-		s.Force = o.Force
-		s.Yes = o.Yes || o.Force
-		s.NoWait = o.NoWait
-		return &s, nil
-	}
 	opt := control.DefaultOptions()
 	opt.Root = c.config.Root
 	opt.Node = c.config.Node
@@ -112,7 +101,7 @@ func (c *Client) onResource(ctx context.Context, name, res string, a rules.Acces
 		s.Record.Name(res)
 		proceed, err := s.Admit(a)
 		if proceed {
-			if c.session == nil && !a.NewResource && !a.ReadOnly { // marsadm prints its own report
+			if !a.NewResource && !a.ReadOnly {
 				warnSplit(s)
 			}
 			err = run(ctx, s)

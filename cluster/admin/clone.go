@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 
 	"mars/cluster/command/control"
@@ -26,7 +25,7 @@ type CloneOptions struct {
 // continues an interrupted call, and refuses a complete clone with CodeExists. With CodeSalvaged the clone exists, and
 // has lost sectors, or can have wrong blocks. The present content of a member that lags needs Yes.
 func (c *Client) Clone(ctx context.Context, res, clone string, o CloneOptions) (Result, error) {
-	q := pool.Request{Copies: cmp.Or(o.Copies, len(o.Nodes), 2), Pool: o.Pool, Spread: o.Spread, Nodes: o.Nodes}
+	q := pool.Request{Copies: o.Copies, Pool: o.Pool, Spread: o.Spread, Nodes: o.Nodes}
 	return c.onResource(ctx, "clone", res, rules.Access{Mounted: true}, o.Options, func(ctx context.Context, s *control.Session) error {
 		return ops.Clone(ctx, s, clone, o.At, q)
 	})

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"mars/cluster/command/control"
@@ -11,7 +10,6 @@ import (
 	"mars/cluster/model/pool"
 	"mars/cluster/model/setting"
 	"mars/cluster/status"
-	"mars/internal/format/schema"
 )
 
 // CopiesOptions are the options of SetCopies. One that is nil keeps its value. Force stores a policy that the pools
@@ -27,19 +25,8 @@ type CopiesOptions struct {
 // SetCopies stores how many copies a resource has to have, and returns when the missing replicas are requested. It
 // removes no replica.
 func (c *Client) SetCopies(ctx context.Context, res string, copies int, o CopiesOptions) (Result, error) {
-	edit := func(w *schema.CopyPolicy) {
-		w.Copies = copies
-		if o.Pool != nil {
-			w.Pool = *o.Pool
-		}
-		if o.Spread != nil {
-			w.Spread = *o.Spread
-		}
-		if o.ReplaceAfter != nil {
-			w.ReplaceAfter = wholeSeconds(*o.ReplaceAfter)
-		}
-	}
-	run := func(ctx context.Context, s *control.Session) error { return ops.SetCopies(ctx, s, edit) }
+	change := ops.CopiesChange{Copies: copies, Pool: o.Pool, Spread: o.Spread, ReplaceAfter: o.ReplaceAfter}
+	run := func(ctx context.Context, s *control.Session) error { return ops.SetCopies(ctx, s, change.Edit) }
 	return c.set(ctx, setting.Copies.Row, res, o.Options, run)
 }
 
@@ -57,5 +44,3 @@ func (c *Client) SoundCopies(ctx context.Context) (map[string][]string, error) {
 	})
 	return hosts, err
 }
-
-func wholeSeconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }

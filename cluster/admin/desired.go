@@ -48,12 +48,9 @@ func (c *Client) AwaitWishes(ctx context.Context, file []byte, o Options) (unmet
 
 // Export returns the cluster.yaml for which Apply changes nothing. marsd need not run.
 func (c *Client) Export(ctx context.Context) (file []byte, err error) {
-	_, err = c.onCluster(ctx, "export", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) error {
-		if err := rules.CheckCluster(s.Tree, s.Node, rules.Access{}); err != nil {
-			return err
-		}
-		file = ops.ExportDesired(s)
-		return nil
+	_, err = c.onCluster(ctx, "export", rules.Access{ReadOnly: true}, Options{}, func(_ context.Context, s *control.Session) (err error) {
+		file, err = ops.ExportDesired(s)
+		return err
 	})
 	return file, err
 }

@@ -83,9 +83,6 @@ func (c *Client) onNodes(ctx context.Context, command, nodes string, o NodeOptio
 	name, _, _ := strings.Cut(command, " ")
 	title := command + " " + nodes
 	result.Result, err = c.onCluster(ctx, name, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		if o.MaxLoss != nil && *o.MaxLoss < 0 {
-			return refusal.Usage("%s: MaxLoss is negative", name)
-		}
 		run, err := ops.BeginNodeRun(ctx, s, title, nodes, ops.NodeOptions{Live: o.Live, MaxPause: o.MaxPause,
 			FailoverOptions: ops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients}})
 		if err != nil {
@@ -94,12 +91,9 @@ func (c *Client) onNodes(ctx context.Context, command, nodes string, o NodeOptio
 		err = do(run, ctx)
 		result.Nodes = run.Nodes
 		for _, x := range run.Rows {
-			if x.Method == "" {
-				x.LostTime = -1
-			}
 			result.Resources = append(result.Resources, NodeReport{
 				Resource: string(x.Res), From: x.Old, Target: x.Target, Method: Method(x.Method), Done: x.Done, Rejoined: x.Rejoin,
-				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: rules.VolumeNames(x.Lacks), Unknown: x.Unknown,
+				LostBytes: x.Lost, LostTime: x.KnownLostTime(), LostVolumes: rules.VolumeNames(x.Lacks), Unknown: x.Unknown,
 				KeepsConfirmed: x.KeepsConfirmed, Err: publicError(x.Err),
 			})
 		}

@@ -67,7 +67,7 @@ type ProvisionOptions struct {
 func (c *Client) Provision(ctx context.Context, res string, o ProvisionOptions) (Result, error) {
 	q := pool.Request{
 		Size: o.Size, Copies: o.Copies, Pool: o.Pool, Spread: o.Spread,
-		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed, Block: o.BlockSize, ReplaceAfter: wholeSeconds(o.ReplaceAfter),
+		Nodes: o.Nodes, Preferred: o.Preferred, Allowed: o.Allowed, Block: o.BlockSize, ReplaceAfter: ops.WholeSeconds(o.ReplaceAfter),
 	}
 	run := func(ctx context.Context, s *control.Session) error {
 		if o.NoDefaults {

@@ -27,9 +27,6 @@ type OpenDeviceOptions struct {
 // OpenDevice gives this node the device of a resource, with or without a replica. Its requests go to the primary.
 func (c *Client) OpenDevice(ctx context.Context, res string, o OpenDeviceOptions) (Result, error) {
 	return c.onResource(ctx, "open-device", res, rules.Access{AnyResource: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		if err := rules.CheckComplete(s.Tree, s.Res); err != nil {
-			return err
-		}
 		return ops.OpenRemotely(ctx, s, schema.Attachment{Migrate: o.Migrate, Owner: o.Owner, ReadOnly: o.ReadOnly})
 	})
 }

@@ -121,9 +121,6 @@ type ResizeOptions struct {
 // With replicas in pools it runs on any member of the cluster, and enlarges their disks first. It needs a primary.
 func (c *Client) Resize(ctx context.Context, res string, o ResizeOptions) (Result, error) {
 	return c.onResource(ctx, "resize", res, rules.Access{Placed: true}, o.Options, func(ctx context.Context, s *control.Session) error {
-		if err := rules.CheckSize(o.Size); err != nil {
-			return err
-		}
 		return ops.ResizePooled(ctx, s, o.Volume, o.Size, o.KeepContent)
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"mars/cluster/command/control"
 	"mars/cluster/command/ops"
 	"mars/cluster/command/rules"
-	"mars/cluster/model/refusal"
 )
 
 // PrimaryOptions are the options of Primary.
@@ -26,10 +25,7 @@ type PrimaryOptions struct {
 // less.
 func (c *Client) Primary(ctx context.Context, res string, o PrimaryOptions) (Result, error) {
 	return c.onResource(ctx, "primary", res, rules.Access{}, o.Options, func(ctx context.Context, s *control.Session) error {
-		if o.Live {
-			return ops.ForgetHome(s, ops.LiveHandover(ctx, s, o.MaxPause, o.IgnoreSync))
-		}
-		return ops.ForgetHome(s, ops.SuggestLive(s, ops.Primary(ctx, s, o.IgnoreSync)))
+		return ops.Promote(ctx, s, ops.PromoteOptions{IgnoreSync: o.IgnoreSync, Live: o.Live, MaxPause: o.MaxPause})
 	})
 }
 
@@ -116,36 +112,19 @@ type FailoverReport struct {
 func (c *Client) Failover(ctx context.Context, resources []string, o FailoverOptions) (result FailoverResult, err error) {
 	var a rules.Access
 	result.Result, err = c.onCluster(ctx, "failover", a, o.Options, func(ctx context.Context, s *control.Session) error {
-		if len(resources) == 0 {
-			return refusal.Usage("failover needs a resource")
-		}
-		if o.MaxLoss != nil && *o.MaxLoss < 0 {
-			return refusal.Usage("failover: MaxLoss is negative")
-		}
 		list, err := s.Resources(ctx, a, resources)
 		if err != nil {
 			return err
 		}
-		var errs []error
-		for _, res := range list {
-			_, err := s.For(res).Admit(a)
-			errs = append(errs, s.For(res).Named(err))
-		}
-		if err := refusal.Join(errs); err != nil {
-			return err
-		}
 		outcomes, err := ops.Failover(ctx, s, list, ops.FailoverOptions{MaxLoss: o.MaxLoss, AdmitClients: o.AdmitClients})
 		for _, x := range outcomes {
-			if x.Method == "" {
-				x.LostTime = -1
-			}
 			var age time.Duration
 			if x.PreResync != nil {
 				age = x.PreResync.Age
 			}
 			result.Resources = append(result.Resources, FailoverReport{
 				Resource: string(x.Res), OldPrimary: x.Old, Method: Method(x.Method), Done: x.Done, FlushBlocks: x.FlushBlocks,
-				LostBytes: x.Lost, LostTime: x.LostTime, LostVolumes: rules.VolumeNames(x.Lacks),
+				LostBytes: x.Lost, LostTime: x.KnownLostTime(), LostVolumes: rules.VolumeNames(x.Lacks),
 				Silence: x.Silence, Unknown: x.Unknown, KeepsConfirmed: x.KeepsConfirmed, KeptStateAge: age,
 			})
 		}

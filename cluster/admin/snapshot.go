@@ -1,9 +1,7 @@
 package admin
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"time"
 
 	"mars/cluster/command/control"
@@ -91,12 +89,7 @@ func (c *Client) WithSnapshot(
 	ctx context.Context, res string, o SnapshotOptions, use func(context.Context, Snapshot) error,
 ) (Result, error) {
 	return c.onResource(ctx, "snapshot", res, rules.Access{}, o.Options, func(limited context.Context, s *control.Session) error {
-		var failed, doubt error
-		err := ops.WithSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) {
-			doubt = ops.ReportSnapshotDoubt(s, r)
-			failed = use(ctx, snapshotOf(r))
-		})
-		return cmp.Or(err, failed, doubt)
+		return ops.UseSnapshot(limited, s, o.spec(), func(r status.SnapshotReport) error { return use(ctx, snapshotOf(r)) })
 	})
 }
 
@@ -105,25 +98,9 @@ func (c *Client) WithSnapshot(
 // recorded with this code. Nothing is recorded if ctx has ended, or the snapshot has. Where a failover would be
 // refused, it records a failure without calling test.
 func (c *Client) Rehearse(ctx context.Context, res string, o Options, test func(context.Context, Snapshot) error) (Result, error) {
-	return c.onResource(ctx, "rehearse", res, rules.Access{}, o, func(limited context.Context, s *control.Session) error {
-		var failed error
-		err := ops.Rehearse(limited, s, func(r status.SnapshotReport) (code int, valid bool) {
-			failed = cmp.Or(test(ctx, snapshotOf(r)), context.Cause(ctx))
-			return exitCodeOf(failed), ctx.Err() == nil
-		})
-		return cmp.Or(err, failed)
+	return c.onResource(ctx, "rehearse", res, rules.Access{}, o, func(_ context.Context, s *control.Session) error {
+		return ops.Rehearse(ctx, s, func(r status.SnapshotReport) error { return test(ctx, snapshotOf(r)) })
 	})
-}
-
-func exitCodeOf(err error) int {
-	var exit interface{ ExitCode() int }
-	switch {
-	case err == nil:
-		return 0
-	case errors.As(err, &exit) && exit.ExitCode() > 0:
-		return exit.ExitCode()
-	}
-	return 1
 }
 
 // DeleteSnapshot deletes a snapshot of this node. Without Force it refuses one that is in use. It always waits for marsd.

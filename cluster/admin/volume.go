@@ -51,12 +51,6 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 	access := rules.Access{Mounted: true, Placed: inPools}
 	return c.onResource(ctx, "add-volume", res, access, o.Options, func(ctx context.Context, s *control.Session) error {
 		if inPools {
-			if err := rules.CheckVolumeName(o.Name); err != nil {
-				return err
-			}
-			if err := rules.CheckSize(o.Size); err != nil {
-				return err
-			}
 			return ops.AddPoolVolume(ctx, s, ops.NewVolume{Name: o.Name, Size: o.Size})
 		}
 		if o.FromResource == "" {
@@ -69,12 +63,6 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 		if o.Disk != "" || o.FileSize != 0 || o.Size != 0 {
 			return refusal.Usage("add-volume: give either a disk or a resource")
 		}
-		if err := symlinktree.ValidName(o.FromResource); err != nil {
-			return refusal.Usage("resource %q: %v", o.FromResource, err)
-		}
-		if err := rules.CheckVolumeName(o.Name); err != nil {
-			return err
-		}
 		return ops.AbsorbResource(ctx, s, o.Name, symlinktree.Resource(o.FromResource))
 	})
 }
@@ -84,9 +72,6 @@ func (c *Client) AddVolume(ctx context.Context, res string, o VolumeOptions) (Re
 // With replicas in pools it runs on any member of the cluster, and the pool disks of the volume are deleted.
 func (c *Client) RemoveVolume(ctx context.Context, res, name string, o Options) (Result, error) {
 	return c.onResource(ctx, "remove-volume", res, rules.Access{Placed: true}, o, func(ctx context.Context, s *control.Session) error {
-		if err := rules.CheckVolumeName(name); err != nil {
-			return err
-		}
 		return ops.RemovePoolVolume(ctx, s, name)
 	})
 }

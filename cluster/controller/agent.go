@@ -20,8 +20,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package has the controllers that manage the disks in the pools of a node, so that a command on any node can
-// place a replica by writing links. The agent publishes the pools of its node, creates and enlarges disks, joins
+// The code in agent*.go has the controllers that manage the disks in the pools of a node, so that a command on any node
+// can place a replica by writing links. The agent publishes the pools of its node, creates and enlarges disks, joins
 // resources with them, and deletes released disks. On a primary it requests replicas for missing copies, and removes
 // members that stay unreachable.
 //
@@ -71,7 +71,7 @@ type poolLocks struct {
 func newPoolAgents(node Node, specs []conf.Pool) []*Controller {
 	a := newAgent(node, specs)
 	replace := &replacer{agent: a, halfSince: time.Now()}
-	return []*Controller{a.disks, a.scans, Periodic("replace-copies", replaceInterval, replace.round)}
+	return []*Controller{a.disks, a.scans, periodic("replace-copies", replaceInterval, replace.round)}
 }
 
 func newAgent(node Node, specs []conf.Pool) *agent {

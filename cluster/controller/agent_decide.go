@@ -19,7 +19,7 @@ const (
 )
 
 // decideReplica returns the step for a placed replica. hasPool tells whether the settings of marsd have its pool.
-func decideReplica(t status.Tree, r symlinktree.Resource, placed schema.PlacedReplica, hasPool bool) replicaStep {
+func decideReplica(t symlinktree.Reader, r symlinktree.Resource, placed schema.PlacedReplica, hasPool bool) replicaStep {
 	joined := pool.Joined(t, r, placed)
 	switch {
 	case schema.Release.Of(r, placed.ID).Exists(t):

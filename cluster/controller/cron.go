@@ -13,7 +13,7 @@ const pruneInterval = 30 * time.Second
 
 // cron does the work of marsadm cron where no timer runs that command, as in a container. window is its --window.
 func cron(node Node, interval, window time.Duration) *Controller {
-	return Periodic("cron", interval, func(ctx context.Context) {
+	return periodic("cron", interval, func(ctx context.Context) {
 		session, err := node.Session("cron", "").Reopen()
 		if err == nil {
 			session.Window = window
@@ -27,7 +27,7 @@ func cron(node Node, interval, window time.Duration) *Controller {
 
 // pruneLinks keeps the links of the logs that marsd deletes from filling the file system between two runs of cron.
 func pruneLinks(node Node, window time.Duration) *Controller {
-	return Periodic("prune-links", pruneInterval, func(ctx context.Context) {
+	return periodic("prune-links", pruneInterval, func(ctx context.Context) {
 		session := node.Session("cron", "")
 		session.Window = window
 		err := ops.PruneLinks(session)

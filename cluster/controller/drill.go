@@ -14,8 +14,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package is the controller that runs the scheduled drills of its node. Package drill tells when one is due, and
-// ops.FailoverTest runs it, as for marsadm rehearse.
+// The code in drill*.go is the controller that runs the scheduled drills of its node. Package drill tells when one is
+// due, and ops.FailoverTest runs it, as for marsadm rehearse.
 //
 // # Guarantees
 //

@@ -16,6 +16,7 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
@@ -157,7 +158,7 @@ func checkRoom(room space.ResyncRoom, used int64) error {
 	case room.Left <= min(room.Limit/8, largestMargin):
 		return errors.New("the space for snapshots is short")
 	case used > room.Limit:
-		return fmt.Errorf("its snapshot has reached the budget of %s", status.SizeText(room.Limit))
+		return fmt.Errorf("its snapshot has reached the budget of %s", wording.SizeText(room.Limit))
 	}
 	return nil
 }

@@ -52,7 +52,7 @@ func finishEnds(node Node) *Controller {
 
 // hasEndToFinish decides whether a node has to complete the end of a resource or of a membership. An end that is only
 // announced is left alone, because its command can still be refused.
-func hasEndToFinish(t symlinktree.ReadonlyTree, r symlinktree.Resource, node string) bool {
+func hasEndToFinish(t symlinktree.Reader, r symlinktree.Resource, node string) bool {
 	if membership.HasRemains(t, r) && !trust.IsBackup(t, node) {
 		return true
 	}

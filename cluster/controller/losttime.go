@@ -20,7 +20,7 @@ const lostTimeInterval = 2 * time.Second
 func publishLostTimes(node Node) *Controller {
 	s := node.Session("failover", "")
 	published := true // an earlier marsd can have left links
-	return Periodic("lost-times", lostTimeInterval, func(context.Context) {
+	return periodic("lost-times", lostTimeInterval, func(context.Context) {
 		c := s.Status()
 		if !published && !slices.ContainsFunc(symlinktree.Hosts(c.Tree), c.Silent) {
 			return

@@ -18,7 +18,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package is the controller that resyncs replicas of its node without a command: an outdated copy, and a
+// The code in resync*.go is the controller that resyncs replicas of its node without a command: an outdated copy, and a
 // replica that an automatic failover has left on another branch. It also carries out the rejoins of a failback.
 //
 // A pass collects the facts of one resource (observe.go), chooses a step (decide.go), and executes it (resync.go,

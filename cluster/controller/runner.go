@@ -10,8 +10,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package runs the controllers of marsd. It decides when a controller works: after a change of links, at an
-// interval, or after the pause that follows a failure. A controller therefore has no loop of its own.
+// The code in runner*.go runs the controllers of marsd. It decides when a controller works: after a change of links, at
+// an interval, or after the pause that follows a failure. A controller therefore has no loop of its own.
 //
 // The work of a controller is divided by keys, such as the names of resources. One call of Controller.Reconcile for one
 // key is a pass.

@@ -39,9 +39,9 @@ type Controller struct {
 	inbox inbox
 }
 
-// Periodic returns a controller that calls pass at an interval, which counts from the end of the previous call. It is
+// periodic returns a controller that calls pass at an interval, which counts from the end of the previous call. It is
 // for work that depends only on time.
-func Periodic(name string, interval time.Duration, pass func(context.Context)) *Controller {
+func periodic(name string, interval time.Duration, pass func(context.Context)) *Controller {
 	return &Controller{
 		Name:  name,
 		Keys:  func() []string { return []string{name} },

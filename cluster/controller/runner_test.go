@@ -261,7 +261,7 @@ func TestPoll(t *testing.T) {
 // The interval counts from the end of a pass, so that slow passes do not follow each other without a pause.
 func TestPeriodic(t *testing.T) {
 	inRig(t, func(r *rig) {
-		r.run(Periodic("c", 10*second, func(ctx context.Context) {
+		r.run(periodic("c", 10*second, func(ctx context.Context) {
 			r.notePass("c")
 			_ = wait.Sleep(ctx, 12*second)
 		}))

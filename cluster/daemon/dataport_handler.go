@@ -18,8 +18,8 @@ import (
 	"mars/transport"
 )
 
-// This part of the package answers the requests that peers send to the data port of this node. It checks that a peer may ask,
-// and passes the request on to the part of the node or of a worker that has the answer.
+// The code in dataport*.go answers the requests that peers send to the data port of this node. It checks that a peer
+// may ask, and passes the request on to the part of the node or of a worker that has the answer.
 
 // DataPortConfig has the parts of the node that answer.
 type DataPortConfig struct {

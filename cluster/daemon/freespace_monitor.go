@@ -20,8 +20,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package measures the free space of the file system of the logs. It publishes the result, and wakes the
-// resources that have to react to it. Package space decides what a measurement means.
+// This file measures the free space of the file system of the logs. It publishes the result, and wakes the resources
+// that have to react to it. Package space decides what a measurement means.
 
 // SpaceMonitorConfig has the file system that is measured, and the parts that use its space.
 type SpaceMonitorConfig struct {

@@ -17,8 +17,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package publishes the links about a node as a whole: its heartbeat, the features of its release, and the
-// answers for peers that wait for its present state. The workers publish the links about resources.
+// The code in nodestatus*.go publishes the links about a node as a whole: its heartbeat, the features of its release,
+// and the answers for peers that wait for its present state. The workers publish the links about resources.
 
 // StatusPublisherConfig has the settings that a node publishes, and the parts whose state it publishes.
 type StatusPublisherConfig struct {

@@ -17,8 +17,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This part of the package holds the lock of the root directory, and notices when the file system of that directory fails or
-// hangs. It fences the resources whose primary role moves away during such a fault.
+// The code in rootwatch*.go holds the lock of the root directory, and notices when the file system of that directory
+// fails or hangs. It fences the resources whose primary role moves away during such a fault.
 
 const (
 	// RootWriteLimit is how long the links of a heartbeat may take. Peers learn of a hang before they take the node for dead.

@@ -32,7 +32,7 @@ func (p *absencePlanner) absentMemberHas(log logfile.Name) bool {
 // canSkipDamage reports whether a resync from this primary brings a member past its damaged record: this disk has all
 // of that log, and the dirty bitmap has what it can learn from the logs.
 func (p *absencePlanner) canSkipDamage(m peer) bool {
-	return p.lacksIntactLog(m) && m.seq < p.Intent.Pos.Seq && p.isRecorded(m)
+	return p.lacksIntactLog(m) && m.seq < p.Self.Pos.Seq && p.isRecorded(m)
 }
 
 // writesDamagedLog reports whether a member needs a resync to get past a record in the current log of this primary.

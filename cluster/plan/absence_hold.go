@@ -9,9 +9,9 @@ import (
 	"mars/logfile"
 )
 
-// DeletableLogs returns those of the unneeded logs that no dirty bitmap has yet to read. When space is about to run out it
+// deletableLogs returns those of the unneeded logs that no dirty bitmap has yet to read. When space is about to run out it
 // returns all: a bitmap with whole regions costs less than emergency mode.
-func DeletableLogs(d *Decision, unneeded []logfile.Name) []logfile.Name {
+func deletableLogs(d *Decision, unneeded []logfile.Name) []logfile.Name {
 	if len(unneeded) == 0 {
 		return nil
 	}

@@ -78,7 +78,7 @@ func describeAbsence(d *Decision, name string) peer {
 			m.base = in.Pos.Log()
 		}
 	}
-	m.slow = in.PosOK && d.Intent.Pos.Seq-m.reached() >= slowLogs
+	m.slow = in.PosOK && d.Self.Pos.Seq-m.reached() >= slowLogs
 	inLine := m.kind == history.Equal || m.kind == history.Behind || m.kind == history.Ahead
 	m.needsSync = !inLine || !in.Consistent() || schema.Resync.Of(r, name).Get(t) != ""
 	return m
@@ -91,7 +91,7 @@ func (p *absencePlanner) isIndispensable(m peer) bool {
 }
 
 func (p *absencePlanner) isStandby(m peer) bool {
-	role := p.Parts.Failover
+	role := p.Facts.Failover
 	return role != nil && slices.Contains(failover.StandbyNames(role.Record.Standbys), m.name)
 }
 

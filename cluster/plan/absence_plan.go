@@ -12,9 +12,9 @@ import (
 	"mars/logfile"
 )
 
-// This part of the package keeps an absent member from filling the space for logs. It decides when a dirty bitmap replaces
-// the logs that the member lacks. Package changetracking collects its facts and executes its actions. The design is in
-// model/absence.
+// The code in absence*.go keeps an absent member from filling the space for logs. It decides when a dirty bitmap
+// replaces the logs that the member lacks. Package resync collects its facts and executes its actions. The
+// design is in model/absence.
 
 // The actions. None of them is a transition: clients, replay and rotation go on.
 type (
@@ -58,12 +58,12 @@ type absencePlanner struct {
 
 // newAbsencePlanner returns nil for a node that has no open replica, or does not know the other members yet.
 func newAbsencePlanner(d *Decision) *absencePlanner {
-	if d.Parts.Absence == nil || d.Facts.Closing || !d.Facts.Heard || !d.Intent.Member || !d.Intent.PosOK {
+	if d.Facts.Absence == nil || d.Facts.Closing || !d.Facts.Heard || !d.Self.Member || !d.Self.PosOK {
 		return nil
 	}
 	return &absencePlanner{
 		Decision: d,
-		record:   d.Parts.Absence,
+		record:   d.Facts.Absence,
 		others:   otherMembers(d),
 		leads:    d.Facts.Mode == ModeLogging && d.Primary == d.Facts.Node,
 	}
@@ -115,7 +115,7 @@ func (p *absencePlanner) steerRecord(trailing []peer) {
 		return
 	}
 	needed := len(trailing) > 0 || slices.ContainsFunc(p.others, peer.mayNeedSync)
-	inGap := p.Facts.LogState == LogBypassed || p.Parts.Step.Bypasses
+	inGap := p.Facts.LogState == LogBypassed || p.Facts.Step.Bypasses
 	if p.record.GranulesFrom > 0 && !needed && !inGap {
 		p.Emit(EndChangeRecord{})
 	}
@@ -151,7 +151,7 @@ func (p *absencePlanner) measure(trailing []peer) map[string]int64 {
 		}
 	}
 	due := len(known) < len(wanted) || (len(wanted) > 0 && p.record.MeasureDue)
-	if due && !p.record.Working && !Plans[RecordChanges](p.Decision) {
+	if due && !p.record.Working && !plans[RecordChanges](p.Decision) {
 		p.Emit(wanted)
 	}
 	return known
@@ -168,10 +168,10 @@ func (p *absencePlanner) skips(m peer, found schema.TrailingMembers) bool {
 // minSkipped is the length, in bytes, from which on it pays to end a log before a resync.
 const minSkipped = 1 << 20
 
-// WantsRotation reports whether a primary has to begin a log for a resync, after which the member replays that whole
+// wantsRotation reports whether a primary has to begin a log for a resync, after which the member replays that whole
 // log.
-func WantsRotation(d *Decision) bool {
-	record := d.Parts.Absence
+func wantsRotation(d *Decision) bool {
+	record := d.Facts.Absence
 	isLong := record != nil && record.Skipped.Log == d.Facts.Current && record.Skipped.Offset >= minSkipped
 	return isLong || writesDamagedLog(d)
 }

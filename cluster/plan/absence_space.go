@@ -46,7 +46,7 @@ func (p *absencePlanner) crowding() []peer {
 // and would get past it by a resync. A member that needs a command for that keeps its logs, because more space also
 // helps it.
 func (p *absencePlanner) cannotHoldLog(m peer) bool {
-	if !p.leads || m.absent || m.needsSync || m.seq >= p.Intent.Pos.Seq {
+	if !p.leads || m.absent || m.needsSync || m.seq >= p.Self.Pos.Seq {
 		return false
 	}
 	obstacle := message.Of(p.Res, m.name).Get(p.Tree, message.KeyFetch).Reason.Code
@@ -135,7 +135,7 @@ func (p *absencePlanner) keptFor(m peer, candidates []peer) (bytes int64) {
 		}
 	}
 	for _, log := range p.Facts.Logs {
-		if log.Name.Seq < p.Intent.Pos.Seq && own.Has(log.Name) && !others.Has(log.Name) {
+		if log.Name.Seq < p.Self.Pos.Seq && own.Has(log.Name) && !others.Has(log.Name) {
 			bytes += log.Size
 		}
 	}

@@ -53,7 +53,7 @@ func (p *absencePlanner) review(m peer, old schema.OverdueCopy) schema.OverdueCo
 		return next
 	case m.givenUp && !p.isIndispensable(m):
 		return old
-	case m.mayNeedSync() || m.seq < p.Intent.Pos.Seq:
+	case m.mayNeedSync() || m.seq < p.Self.Pos.Seq:
 		return schema.OverdueCopy{ForSpace: true, Stalled: old.Stalled}
 	}
 	return schema.OverdueCopy{Stalled: old.Stalled}
@@ -66,6 +66,6 @@ func (p *absencePlanner) lacksDeletedLog(m peer) bool {
 	}
 	return slices.ContainsFunc(member.Unfetched(p.Tree, p.Res, p.History, m.name, p.Facts.Node), func(part history.Stretch) bool {
 		_, here := p.Facts.FindLog(part.Log)
-		return !here && part.Log.Seq < p.Intent.Pos.Seq
+		return !here && part.Log.Seq < p.Self.Pos.Seq
 	})
 }

@@ -29,13 +29,13 @@ type Preliminary struct{}
 
 func (Preliminary) preliminary() {}
 
-// PreliminaryAction is an action that embeds Preliminary. It is never a transition.
-type PreliminaryAction interface {
+// preliminaryAction is an action that embeds Preliminary. It is never a transition.
+type preliminaryAction interface {
 	Action
 	preliminary()
 }
 
-// IsPreliminary reports whether a plan consists of a PreliminaryAction.
+// IsPreliminary reports whether a plan consists of a preliminaryAction.
 func IsPreliminary(plan []Action) bool {
 	if len(plan) != 1 {
 		return false

@@ -9,7 +9,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This part of the package connects automatic failover with the other planners of a resource: what the role record demands and
+// This file connects automatic failover with the other planners of a resource: what the role record demands and
 // permits, and how the needs of the planners change it. It has no I/O and no clock.
 
 // handoverTimeout is how long a holder with a failed disk tries a live handover. It serves from a replica meanwhile.
@@ -66,10 +66,10 @@ func (DesignateHolder) String() string { return "designate holder" }
 func (a PassRole) String() string      { return "pass role to " + a.To }
 func (a OrderHandover) String() string { return "order handover to " + a.Order.To }
 
-// FollowRecord makes the holder write the links by which the other planners carry out its role record.
-func FollowRecord(d *Decision) {
-	facts := d.Parts.Failover
-	if facts == nil || !facts.Record.HeldBy(d.Facts.Node) || !d.Intent.Member {
+// followRecord makes the holder write the links by which the other planners carry out its role record.
+func followRecord(d *Decision) {
+	facts := d.Facts.Failover
+	if facts == nil || !facts.Record.HeldBy(d.Facts.Node) || !d.Self.Member {
 		return
 	}
 	r := facts.Record
@@ -77,7 +77,7 @@ func FollowRecord(d *Decision) {
 	failoverDue := automatic && r.Phase == schema.RoleClaimed && !facts.FailoverWritten
 	overruled := schema.Primary.Of(d.Res).Read(d.Tree).Stamp < r.Designation
 	switch {
-	case failoverDue && (overruled || d.Intent.Primary == d.Facts.Node):
+	case failoverDue && (overruled || d.Self.Primary == d.Facts.Node):
 		d.Emit(Promote{Event: event, Pause: flaps(d, event)})
 	case overruled:
 		d.Emit(DesignateHolder{})
@@ -90,7 +90,7 @@ func FollowRecord(d *Decision) {
 func flaps(d *Decision, event schema.Takeover) bool {
 	settings := schema.AutoFailover.Of(d.Res).Read(d.Tree).Stamp
 	recent := 0
-	for _, t := range d.Parts.Failover.Record.Takeovers {
+	for _, t := range d.Facts.Failover.Record.Takeovers {
 		if t.At > settings && time.Duration(event.At-t.At) < failover.FlapWindow {
 			recent++
 		}
@@ -111,7 +111,7 @@ func leaveFailedDisk(d *Decision, standbys []schema.Standby) {
 // transitionByRecord is Decision.Transition for the actions that begin a log or a gap: StartLogging, SkipGap and BypassLog. It
 // notes what the action needs of the role record, and adds it only if the record grants that already.
 func transitionByRecord(d *Decision, a Action) {
-	facts := d.Parts.Failover
+	facts := d.Facts.Failover
 	if facts == nil || !d.MayTransition() {
 		d.Transition(a)
 		return
@@ -130,14 +130,14 @@ func transitionByRecord(d *Decision, a Action) {
 
 // mayPromote reports whether the record lets this node become primary, and the links of the decision agree with it.
 func mayPromote(d *Decision) bool {
-	linksOutdated := Plans[Promote](d) || Plans[DesignateHolder](d)
-	return d.Parts.Failover.MayPromote && !linksOutdated
+	linksOutdated := plans[Promote](d) || plans[DesignateHolder](d)
+	return d.Facts.Failover.MayPromote && !linksOutdated
 }
 
 // whyWaiting tells what keeps this node from becoming primary.
 func whyWaiting(d *Decision) string {
-	switch r := d.Parts.Failover.Record; {
-	case d.Parts.Failover.NoQuorum:
+	switch r := d.Facts.Failover.Record; {
+	case d.Facts.Failover.NoQuorum:
 		return "the voters do not answer"
 	case r.HeldBy(d.Facts.Node) && r.Phase == schema.RoleClaimed:
 		return "the lease of " + r.Former + " has not expired yet"
@@ -149,14 +149,14 @@ func whyWaiting(d *Decision) string {
 	return "it asks the voters for the primary role"
 }
 
-// ChooseRecord completes a plan with the next role record, such as the claim of an automatic failover. UpdateRecord
+// chooseRecord completes a plan with the next role record, such as the claim of an automatic failover. UpdateRecord
 // precedes its steps, because the link role-record has to be durable before this node serves.
-func ChooseRecord(d *Decision) {
-	if d.Parts.Failover == nil {
+func chooseRecord(d *Decision) {
+	if d.Facts.Failover == nil {
 		return
 	}
 	update := UpdateRecord{Needs: d.Needs}
-	if choice := d.Parts.Failover.Choice; choice != nil {
+	if choice := d.Facts.Failover.Choice; choice != nil {
 		facts := *choice
 		d.Needs.AddTo(&facts.RecordReplica)
 		update.Plan = DecideRecord(&facts)

@@ -7,7 +7,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This part of the package decides when a member tries to repair its bad blocks. internal/storage/badblocks has the design.
+// This file decides when a member tries to repair its bad blocks. internal/storage/badblocks has the design.
 
 // RepairBadBlocks reads the bad blocks again, from this disk and from the other members.
 type RepairBadBlocks struct {
@@ -25,12 +25,12 @@ func (InheritBadBlocks) String() string { return "record the lost ranges of the 
 // planBadBlocks requests an attempt after each pause, and at once if a member has come or gone. An incomplete clone first gets
 // the bad blocks of its source.
 func planBadBlocks(d *Decision) {
-	facts := d.Parts.BadBlocks
-	if facts == nil || facts.Repairing || d.Facts.Closing || !d.Intent.Usable() {
+	facts := d.Facts.BadBlocks
+	if facts == nil || facts.Repairing || d.Facts.Closing || !d.Self.Usable() {
 		return
 	}
 	if order, inherits := member.InheritedBadBlocks(d.Tree, d.Res); inherits {
-		if order.Token != facts.Inherited && d.Intent.Consistent() && !facts.Pausing {
+		if order.Token != facts.Inherited && d.Self.Consistent() && !facts.Pausing {
 			d.Emit(InheritBadBlocks{order})
 		}
 		return

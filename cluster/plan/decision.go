@@ -1,6 +1,3 @@
-// Package plan has the types that the planners of a resource share: the facts of the node, the desired state, the
-// actions, and the decision that collects the actions. Package replicaplan calls the planners. Package plan has
-// aliases of some types here, so an exported member of such a type is public.
 package plan
 
 import (
@@ -21,8 +18,7 @@ type Decision struct {
 	Tree    *symlinktree.Snapshot
 	Res     symlinktree.Resource
 	Facts   Facts
-	Parts   PartFacts
-	Intent  MemberState
+	Self    MemberState
 	History *history.History
 
 	// Further links of this member and its resource.
@@ -40,7 +36,7 @@ type Decision struct {
 	Device  RoleDevice
 	Peers   Peers
 	Primary string // the designated member; see Designated
-	Relay   string // the neighbour from which logs are fetched; see ChooseRelay
+	Relay   string // the neighbour from which logs are fetched; see chooseRelay
 	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package failover
 	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.
 	TornAt    int64
@@ -56,15 +52,14 @@ type Decision struct {
 }
 
 // NewDecision reads the inputs of a decision.
-func NewDecision(s *symlinktree.Snapshot, r symlinktree.Resource, in Input) *Decision {
+func NewDecision(s *symlinktree.Snapshot, r symlinktree.Resource, in Facts) *Decision {
 	node := in.Node
 	own := ReadMemberState(s, r, node)
 	return &Decision{
 		Tree:    s,
 		Res:     r,
-		Facts:   in.Facts,
-		Parts:   in.Parts,
-		Intent:  own,
+		Facts:   in,
+		Self:    own,
 		History: history.Read(s, r),
 
 		Expelled:       schema.Address.Of(node).Read(s).Deleted, // a missing link is no proof
@@ -122,8 +117,8 @@ func (d *Decision) Preempt(a Action) {
 	d.Busy = true
 }
 
-// Plans reports whether a decision has an action of type A so far.
-func Plans[A Action](d *Decision) bool {
+// plans reports whether a decision has an action of type A so far.
+func plans[A Action](d *Decision) bool {
 	return slices.ContainsFunc(d.Actions, func(a Action) bool {
 		_, ok := a.(A)
 		return ok
@@ -132,14 +127,14 @@ func Plans[A Action](d *Decision) bool {
 
 // StopFetch ends the subscription to a log, if there is one.
 func (d *Decision) StopFetch() {
-	if d.Facts.Fetch != nil && !Plans[StopFetch](d) {
+	if d.Facts.Fetch != nil && !plans[StopFetch](d) {
 		d.Emit(StopFetch{})
 	}
 }
 
 // StopSync stops the resync, if one runs.
 func (d *Decision) StopSync() {
-	if d.Facts.Syncing != "" && !Plans[StopSync](d) {
+	if d.Facts.Syncing != "" && !plans[StopSync](d) {
 		d.Emit(StopSync{})
 	}
 }

@@ -126,7 +126,7 @@ type Facts struct {
 	Heard         bool   // since the start, each member has answered once, or was found unreachable
 	Unheard       string // a member that has connected and whose changes have not arrived yet
 	Refused       string // a member whose changes are refused, because the clocks differ too much
-	Protected     bool   // no request of another node may destroy the recovery window; see package pitrplan
+	Protected     bool   // no request of another node may destroy the recovery window; see the code in pitr*.go
 	PastLacksRoom string // why a protected recovery window must not grow
 
 	Alive   map[string]bool // reachable peers
@@ -138,6 +138,44 @@ type Facts struct {
 
 	Space      space.State
 	SyncQueued bool // the resync waits, because the sync-limit of this node is reached
+
+	// The parts of a worker collect the following facts. With the zero value their planners add no action.
+
+	Step      StepFacts
+	PreResync *PreResyncFacts // nil: there is neither a request nor a restored snapshot, or no step can run
+	Failover  *FailoverFacts  // nil: the resource needs no role record
+	Remote    *RemoteFacts    // nil: unknown
+	Absence   *AbsenceFacts   // nil: the disk is closed
+	BadBlocks *BadBlockFacts  // nil: the disk is closed, or has no bad blocks
+	Site      *SiteFacts      // nil: unknown
+	Service   *ServiceFacts   // nil: the resource has no service, and this node has nothing of a former one
+	OwnLog    *OwnLogFacts    // nil: the caller cannot execute ScanLogs
+	Rewind    RewindFacts
+	LogLimit  *LimitLog // the one in force; nil: there is no engine
+
+	PreResyncReview *PreResyncReviewFacts // nil: there is no pre-resync snapshot, no step can run, or this round has acted on these facts
+	Route           *RouteFacts           // nil: unknown. Otherwise Remote is set, too
+	Requests        *RequestFacts         // nil: unknown
+	SyncMode        *SyncModeFacts        // nil: unknown
+
+	// PreResyncLacksRoom tells why a resync must not overwrite more of its pre-resync snapshot; empty if it
+	// may.
+	PreResyncLacksRoom string
+
+	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
+	DamagedEnd logfile.Position
+
+	// UnheardSuccessors has the members that can have been promoted while this node was down, and of which it has no
+	// fresh news.
+	UnheardSuccessors []string
+
+	// RecentDesignation is set if this node has just learned of its designation, so that more links can follow.
+	RecentDesignation bool
+
+	// FuseMissing is set if an exported volume lacks the block device that marsadm attach-fuse or a reload has made due.
+	FuseMissing bool
+	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.
+	FuseUnwanted bool
 }
 
 // Replaying reports whether records are written to the disk, including the last ones after replay was paused.

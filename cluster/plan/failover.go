@@ -36,11 +36,11 @@ func (n RoleNeeds) AddTo(r *RecordReplica) {
 
 // takesOver reports whether this node has claimed the primary role automatically, and is not primary yet. Then the role
 // record proves that no other member serves.
-func takesOver(f *Input) bool {
-	if f.Parts.Failover == nil || f.Mode == ModeLogging {
+func takesOver(f *Facts) bool {
+	if f.Failover == nil || f.Mode == ModeLogging {
 		return false
 	}
-	r := f.Parts.Failover.Record
+	r := f.Failover.Record
 	_, automatic := failover.AutomaticOf(r)
 	return automatic && r.Holder == f.Node && r.Phase == schema.RoleClaimed
 }
@@ -53,7 +53,7 @@ type Peers struct {
 }
 
 // PeersOf leaves out all members during an automatic failover, which neither waits for them nor fetches from them.
-func PeersOf(f *Input) Peers {
+func PeersOf(f *Facts) Peers {
 	if takesOver(f) {
 		return Peers{Heard: true}
 	}

@@ -4,53 +4,7 @@ import (
 	"mars/cluster/model/failover"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
-	"mars/logfile"
 )
-
-// Input is all that a decision knows besides the tree.
-type Input struct {
-	Facts
-	Parts PartFacts
-}
-
-// PartFacts are the facts that the parts of a worker collect. With the zero value their planners add no action.
-type PartFacts struct {
-	Step      StepFacts
-	PreResync *PreResyncFacts // nil: there is neither a request nor a restored snapshot, or no step can run
-	Failover  *FailoverFacts  // nil: the resource needs no role record
-	Remote    *RemoteFacts    // nil: unknown
-	Absence   *AbsenceFacts   // nil: the disk is closed
-	BadBlocks *BadBlockFacts  // nil: the disk is closed, or has no bad blocks
-	Site      *SiteFacts      // nil: unknown
-	Service   *ServiceFacts   // nil: the resource has no service, and this node has nothing of a former one
-	OwnLog    *OwnLogFacts    // nil: the caller cannot execute ScanLogs
-	Rewind    RewindFacts
-	LogLimit  *LimitLog // the one in force; nil: there is no engine
-
-	PreResyncReview *PreResyncReviewFacts // nil: there is no pre-resync snapshot, no step can run, or this round has acted on these facts
-	Route           *RouteFacts           // nil: unknown. Otherwise Remote is set, too
-	Requests        *RequestFacts         // nil: unknown
-	SyncMode        *SyncModeFacts        // nil: unknown
-
-	// PreResyncLacksRoom tells why a resync must not overwrite more of its pre-resync snapshot; empty if it
-	// may.
-	PreResyncLacksRoom string
-
-	// DamagedEnd is the end of the valid records in a copy that a fetch could not continue; zero: there is none.
-	DamagedEnd logfile.Position
-
-	// UnheardSuccessors has the members that can have been promoted while this node was down, and of which it has no
-	// fresh news.
-	UnheardSuccessors []string
-
-	// RecentDesignation is set if this node has just learned of its designation, so that more links can follow.
-	RecentDesignation bool
-
-	// FuseMissing is set if an exported volume lacks the block device that marsadm attach-fuse or a reload has made due.
-	FuseMissing bool
-	// FuseUnwanted is set if a device of marsadm attach-fuse is not requested any more, or the kernel can replace it.
-	FuseUnwanted bool
-}
 
 // StepFacts describes the transitions of the worker.
 type StepFacts struct {
@@ -99,7 +53,7 @@ type RequestFacts struct {
 }
 
 // Fenced reports whether this node has lost the primary role while it could not write its tree.
-func (p *PartFacts) Fenced() bool { return p.Requests != nil && p.Requests.Fence.Order != 0 }
+func (f *Facts) Fenced() bool { return f.Requests != nil && f.Requests.Fence.Order != 0 }
 
 // SyncModeFacts describes what binds this node to a sync mode.
 type SyncModeFacts struct {

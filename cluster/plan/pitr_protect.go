@@ -6,13 +6,13 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This part of the package decides when a protected recovery window or a rollback overrules the requests for a replica.
+// The code in pitr*.go decides when a protected recovery window or a rollback overrules the requests for a replica.
 
 // A protected member keeps its recovery window and its snapshots whatever other nodes request or write. Where following
 // them would destroy a recovery point, its replica stops until its own administrator decides.
 
-// RecoveryWindowThreat returns what would destroy the recovery window of a protected member; "" if nothing does.
-func RecoveryWindowThreat(d *Decision) string {
+// recoveryWindowThreat returns what would destroy the recovery window of a protected member; "" if nothing does.
+func recoveryWindowThreat(d *Decision) string {
 	switch {
 	case !d.Facts.Protected || d.Facts.Mode == ModeLogging:
 		return ""
@@ -24,8 +24,8 @@ func RecoveryWindowThreat(d *Decision) string {
 	return d.Facts.PastLacksRoom
 }
 
-// StandStill stops everything that writes. The disk stays open.
-func StandStill(d *Decision, threat string) {
+// standStill stops everything that writes. The disk stays open.
+func standStill(d *Decision, threat string) {
 	d.Explain(message.KeyProtected, message.Other.With(message.Cause, threat),
 		"%s has stopped replicating %s to protect its recovery window: %s", d.Facts.Node, d.Res, threat)
 	d.StopFetch()
@@ -35,9 +35,9 @@ func StandStill(d *Decision, threat string) {
 	}
 }
 
-// FinishesRewind reports whether replay goes on although it is paused. During a rollback the disk is a mixture of two
+// finishesRewind reports whether replay goes on although it is paused. During a rollback the disk is a mixture of two
 // points in time, so replay continues while the rest of the rollback is pending.
-func FinishesRewind(d *Decision) bool {
+func finishesRewind(d *Decision) bool {
 	fetches := d.FetchOn && d.Peers.Alive[d.Primary]
 	replays := d.Facts.Mode == ModeReplaying && d.Damaged == ""
 	return d.Facts.Withheld && fetches && replays &&

@@ -14,16 +14,16 @@ type (
 func (CloseForRewind) String() string { return "close-device" }
 func (RefuseRewind) String() string   { return "refuse rewind" }
 
-// PrepareRewind removes the device for a rollback, unless it is in use after the service has stopped.
-func PrepareRewind(d *Decision) {
-	if !d.Parts.Rewind.AwaitsClose || d.Busy {
+// prepareRewind removes the device for a rollback, unless it is in use after the service has stopped.
+func prepareRewind(d *Decision) {
+	if !d.Facts.Rewind.AwaitsClose || d.Busy {
 		return
 	}
-	if ServiceIsStopping(d) {
+	if serviceIsStopping(d) {
 		return
 	}
-	getsAttachment := Plans[StartHandover](d)
-	if d.Parts.Rewind.InUse || getsAttachment || d.ServiceHoldsRole {
+	getsAttachment := plans[StartHandover](d)
+	if d.Facts.Rewind.InUse || getsAttachment || d.ServiceHoldsRole {
 		d.Emit(RefuseRewind{})
 		return
 	}

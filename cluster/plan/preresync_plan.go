@@ -5,8 +5,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This part of the package decides when a replica takes, restores or releases its pre-resync snapshot, which allows a
-// failover while a resync leaves the disk inconsistent. Package preresync collects its facts and executes its actions.
+// The code in preresync*.go decides when a replica takes, restores or releases its pre-resync snapshot, which allows a
+// failover while a resync leaves the disk inconsistent. Package resync collects its facts and executes its actions.
 
 // The actions on the pre-resync snapshot. Keep and Restore need the disk closed.
 type (
@@ -25,14 +25,14 @@ func (DropRestoreOrder) String() string { return "drop order of kept state" }
 
 // planPreResync carries out the requests of marsadm invalidate and failover --force.
 func planPreResync(d *Decision) {
-	kept := d.Parts.PreResync
+	kept := d.Facts.PreResync
 	if kept == nil || d.Busy || d.Facts.Closing {
 		return
 	}
 	restorable := kept.Exists && !kept.Superseded && !d.Facts.Protected
 	if !kept.Ordered {
 		// A resync cannot go on from the links of an unfinished restore.
-		if kept.Unfinished && restorable && d.Intent.Attach {
+		if kept.Unfinished && restorable && d.Self.Attach {
 			restore(d)
 		}
 		return
@@ -42,11 +42,11 @@ func planPreResync(d *Decision) {
 	restores := order.V == schema.RestoreState && restorable
 	switchedLater := schema.Attach.Of(d.Res, d.Facts.Node).Read(d.Tree).Stamp > order.Stamp
 	switch {
-	case keeps && !d.Intent.Attach:
+	case keeps && !d.Self.Attach:
 		if !kept.DiskOpen {
 			begin(d, KeepPreResync{Again: !kept.Superseded})
 		}
-	case restores && d.Intent.Attach:
+	case restores && d.Self.Attach:
 		restore(d)
 	case restores && d.Invalidating:
 		// The invalidation by marsd is about to give way.
@@ -57,11 +57,11 @@ func planPreResync(d *Decision) {
 	}
 }
 
-// PausesSync stops resync and fetch of a member that would otherwise lose its pre-resync snapshot. Replay goes on,
+// pausesSync stops resync and fetch of a member that would otherwise lose its pre-resync snapshot. Replay goes on,
 // because it frees the space of logs.
-func PausesSync(d *Decision) (paused bool) {
-	cause := d.Parts.PreResyncLacksRoom
-	if cause == "" || d.Intent.Consistent() {
+func pausesSync(d *Decision) (paused bool) {
+	cause := d.Facts.PreResyncLacksRoom
+	if cause == "" || d.Self.Consistent() {
 		return false
 	}
 	d.Explain(message.KeyPreResyncSnapshot, message.Other.With(message.Cause, cause),
@@ -74,9 +74,9 @@ func PausesSync(d *Decision) (paused bool) {
 
 // restore closes the disk, and then restores the snapshot. The failure of another transition does not delay that.
 func restore(d *Decision) {
-	detachFailed := d.Facts.Holdoff != "" && d.Parts.Step.Failed == Detach{}.String()
+	detachFailed := d.Facts.Holdoff != "" && d.Facts.Step.Failed == Detach{}.String()
 	switch {
-	case !d.Parts.PreResync.DiskOpen:
+	case !d.Facts.PreResync.DiskOpen:
 		begin(d, RestorePreResync{})
 	case !detachFailed:
 		begin(d, Detach{})

@@ -34,10 +34,10 @@ func (a EndPreResync) String() string {
 	return "end kept state: " + a.Why
 }
 
-// ReviewPreResync returns the action that discards a snapshot which the open replica does not need any more, or cannot restore;
+// reviewPreResync returns the action that discards a snapshot which the open replica does not need any more, or cannot restore;
 // nil if the snapshot stays.
-func ReviewPreResync(d *Decision) PreliminaryAction {
-	kept := d.Parts.PreResyncReview
+func reviewPreResync(d *Decision) preliminaryAction {
+	kept := d.Facts.PreResyncReview
 	switch {
 	case kept == nil:
 		return nil
@@ -56,7 +56,7 @@ func ReviewPreResync(d *Decision) PreliminaryAction {
 }
 
 // checkVolumes discards a snapshot that does not fit the volumes and disks of the replica.
-func checkVolumes(d *Decision, kept *PreResyncReviewFacts) PreliminaryAction {
+func checkVolumes(d *Decision, kept *PreResyncReviewFacts) preliminaryAction {
 	if !kept.Exists {
 		return nil
 	}

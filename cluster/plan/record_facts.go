@@ -9,8 +9,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides how a member changes the role record, in which the voters store the primary of a resource
-// and its standbys. These changes are the steps of automatic failover. The package has no I/O and no clock.
+// The code in record*.go decides how a member changes the role record, in which the voters store the primary of a
+// resource and its standbys. These changes are the steps of automatic failover. The package has no I/O and no clock.
 //
 // The holder is the member that the record names as primary. It enrols a standby by adding it to the record.
 

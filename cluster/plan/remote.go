@@ -137,8 +137,8 @@ type RoleDevice struct {
 
 // RoleDeviceOf leaves out the devices of a remote attachment: their requests are forwarded, so their users keep no
 // primary role here.
-func RoleDeviceOf(f *Input) RoleDevice {
-	switch r := f.Parts.Remote; {
+func RoleDeviceOf(f *Facts) RoleDevice {
+	switch r := f.Remote; {
 	case r != nil && r.Own != nil:
 		return RoleDevice{}
 	case r != nil && r.Opened:

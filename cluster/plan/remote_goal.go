@@ -69,7 +69,7 @@ func (p *remotePlanner) beforeStop() (none schema.LiveHandover) {
 	}
 	members := p.Members
 	if !followsDisklessClients {
-		members = failover.StandbyNames(p.Parts.Failover.Record.Standbys)
+		members = failover.StandbyNames(p.Facts.Failover.Record.Standbys)
 		members = slices.DeleteFunc(members, func(m string) bool { return failover.Drained(p.Tree, m) })
 	}
 	members = slices.DeleteFunc(slices.Clone(members), func(m string) bool {
@@ -87,7 +87,7 @@ func (p *remotePlanner) beforeStop() (none schema.LiveHandover) {
 
 // replacesFailover reports whether the machine shuts down, so that a standby would be promoted afterwards.
 func (p *remotePlanner) replacesFailover() bool {
-	facts := p.Parts.Failover
+	facts := p.Facts.Failover
 	return facts != nil && facts.ShutsDown && schema.AutoFailover.Of(p.Res).Get(p.Tree).Switch == schema.FailoverOn
 }
 
@@ -97,7 +97,7 @@ func (p *remotePlanner) returnRole() {
 		return
 	}
 	old := remote.HandedBy(p.Tree, p.Res, p.node)
-	hasBegunLog := p.Intent.Pos.Origin == p.node
+	hasBegunLog := p.Self.Pos.Origin == p.node
 	if p.runs(old) && !hasBegunLog {
 		p.Preempt(ReturnRole{To: old})
 	}

@@ -5,8 +5,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This part of the package decides on the remote attachment of a node, on the right to write, and on live handovers, so that
-// a device stays open on any node while the primary changes. Package diskless collects its facts and executes its
+// The code in remote*.go decides on the remote attachment of a node, on the right to write, and on live handovers, so
+// that a device stays open on any node while the primary changes. Package diskless collects its facts and executes its
 // actions.
 
 // remotePlanner is a decision with short names for what this package reads most.
@@ -21,13 +21,13 @@ type remotePlanner struct {
 }
 
 func newRemotePlanner(d *Decision) remotePlanner {
-	facts := d.Parts.Remote
+	facts := d.Facts.Remote
 	p := remotePlanner{
 		Decision:    d,
 		RemoteFacts: facts,
 		node:        d.Facts.Node,
 		logging:     d.Facts.Mode == ModeLogging,
-		designated:  d.Intent.Primary == d.Facts.Node,
+		designated:  d.Self.Primary == d.Facts.Node,
 		handsOver:   facts.Live.Running != nil,
 	}
 	p.order, _ = remote.AttachmentOn(d.Tree, d.Res, p.node)
@@ -37,9 +37,9 @@ func newRemotePlanner(d *Decision) remotePlanner {
 // leads reports whether this node is actual and designated primary, and does not stop.
 func (p *remotePlanner) leads() bool { return p.logging && p.designated && !p.Facts.Closing }
 
-// PlanRemote adds the actions for remote attachments and live handovers.
-func PlanRemote(d *Decision) {
-	if d.Parts.Remote == nil {
+// planRemote adds the actions for remote attachments and live handovers.
+func planRemote(d *Decision) {
+	if d.Facts.Remote == nil {
 		return
 	}
 	p := newRemotePlanner(d)
@@ -52,7 +52,7 @@ func PlanRemote(d *Decision) {
 		p.Emit(AllowStop{})
 	}
 	for _, step := range []func(){p.steerAttachment, p.grant, p.claim} {
-		if d.Busy || Plans[EndAttachment](d) { // the end of a remote attachment changes the facts about the right to write
+		if d.Busy || plans[EndAttachment](d) { // the end of a remote attachment changes the facts about the right to write
 			return
 		}
 		step()
@@ -73,7 +73,7 @@ func (p *remotePlanner) delaysStop() bool {
 	if p.replacesFailover() && p.awaitsService() {
 		return true
 	}
-	next := p.Intent.Primary
+	next := p.Self.Primary
 	if remote.HandedOver(p.Tree, p.Res, p.node) && p.runs(next) && !p.IsPrimary(next) {
 		return true
 	}
@@ -83,5 +83,5 @@ func (p *remotePlanner) delaysStop() bool {
 
 // awaitsService reports whether the service has yet to stop, or the links have yet to tell that it has.
 func (p *remotePlanner) awaitsService() bool {
-	return ServiceIsStopping(p.Decision) || Plans[ReportService](p.Decision)
+	return serviceIsStopping(p.Decision) || plans[ReportService](p.Decision)
 }

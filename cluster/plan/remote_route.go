@@ -17,13 +17,13 @@ type router struct {
 	*RouteFacts
 }
 
-// ChangeRoute returns the next change of the writer lock or of this node's remote attachment; nil if they fit the links
+// changeRoute returns the next change of the writer lock or of this node's remote attachment; nil if they fit the links
 // and the role of this node.
-func ChangeRoute(d *Decision) PreliminaryAction {
-	if d.Parts.Route == nil {
+func changeRoute(d *Decision) preliminaryAction {
+	if d.Facts.Route == nil {
 		return nil
 	}
-	r := router{newRemotePlanner(d), d.Parts.Route}
+	r := router{newRemotePlanner(d), d.Facts.Route}
 	if change := r.changeWriterLock(); change != nil {
 		return change
 	}
@@ -37,17 +37,17 @@ func ChangeRoute(d *Decision) PreliminaryAction {
 }
 
 // MayServe reports whether this node is an actual primary whose content remote attachments may use.
-func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *Input) bool {
+func MayServe(s *symlinktree.Snapshot, r symlinktree.Resource, f *Facts) bool {
 	_, incomplete := schema.CloneOf(s, r)
 	hidden := (f.Withheld || incomplete) && !f.Exported
-	lostRole := f.Deposed || f.Parts.Fenced()
+	lostRole := f.Deposed || f.Fenced()
 	return f.Mode == ModeLogging && !lostRole && !hidden
 }
 
 // changeWriterLock opens the writer lock of a designated primary. During a handover it stays open until the demotion
 // closes it.
-func (r *router) changeWriterLock() PreliminaryAction {
-	mayServe := MayServe(r.Tree, r.Res, &Input{Facts: r.Facts, Parts: r.Parts})
+func (r *router) changeWriterLock() preliminaryAction {
+	mayServe := MayServe(r.Tree, r.Res, &r.Facts)
 	upToDate := r.WriterLockOpen && !r.LayoutChanged
 	switch {
 	case r.Busy:
@@ -63,7 +63,7 @@ func (r *router) changeWriterLock() PreliminaryAction {
 }
 
 // beginAttachment gives the devices of this node the attachment that they need.
-func (r *router) beginAttachment() PreliminaryAction {
+func (r *router) beginAttachment() preliminaryAction {
 	id, needed := r.neededAttachment()
 	if !needed || r.OpenTried || !r.mayOpen() || r.awaitsClaim() {
 		return nil
@@ -99,7 +99,7 @@ func (r *router) awaitsClaim() bool {
 }
 
 // revokeAttachment fails the I/O of an attachment that was withdrawn, or that has lost the source of its migration.
-func (r *router) revokeAttachment() PreliminaryAction {
+func (r *router) revokeAttachment() preliminaryAction {
 	switch {
 	case r.Revoked:
 		return nil
@@ -113,12 +113,12 @@ func (r *router) revokeAttachment() PreliminaryAction {
 	return nil
 }
 
-// FollowPrimary routes the requests of this node to the primary, and prepares for the live handover that it announces.
-func FollowPrimary(d *Decision) {
-	if d.Parts.Route == nil {
+// followPrimary routes the requests of this node to the primary, and prepares for the live handover that it announces.
+func followPrimary(d *Decision) {
+	if d.Facts.Route == nil {
 		return
 	}
-	r := router{newRemotePlanner(d), d.Parts.Route}
+	r := router{newRemotePlanner(d), d.Facts.Route}
 	if r.Own == nil {
 		r.useEngine()
 	} else {
@@ -149,7 +149,7 @@ func (r *router) forward() {
 // hurry speeds the writeback up while this node is the next primary.
 func (r *router) hurry(announced schema.ServingState) {
 	replays := r.Facts.Mode == ModeReplaying && !r.Facts.Closing
-	isNext := replays && r.Peers.Alive[r.Intent.Primary] && announced.To == r.node
+	isNext := replays && r.Peers.Alive[r.Self.Primary] && announced.To == r.node
 	if isNext != r.Hurries {
 		r.Emit(HurryHandover{On: isNext})
 	}

@@ -17,7 +17,7 @@ import (
 // follow handles an attached node that is not designated: it fetches, syncs and replays.
 func (d *decision) follow() {
 	d.purge()
-	if PausesSync(d.Decision) {
+	if pausesSync(d.Decision) {
 		d.replay(d.ReplayOn)
 		return
 	}
@@ -31,14 +31,14 @@ func (d *decision) follow() {
 	if (d.Primary != "" && d.Primary != symlinktree.NoHost) || d.Facts.Syncing != "" {
 		d.sync()
 	}
-	d.replay(d.ReplayOn || FinishesRewind(d.Decision))
+	d.replay(d.ReplayOn || finishesRewind(d.Decision))
 	d.reportUnreachableGap()
 }
 
 // replay starts or stops replay of the current log, and continues in the next one.
 func (d *decision) replay(on bool) {
 	cur := d.Facts.Current
-	on = on && !MisreadsLog(d.Decision)
+	on = on && !misreadsLog(d.Decision)
 	if !on && d.Facts.Mode == ModeReplaying { // even if replay has stopped by itself
 		d.Transition(Replay{On: false})
 		return
@@ -94,7 +94,7 @@ func (d *decision) continueReplay() {
 			}
 		}
 	case nextNone:
-		if d.sourceDiverged && d.Intent.Consistent() {
+		if d.sourceDiverged && d.Self.Consistent() {
 			d.reportSplitBrain(&d.way)
 		}
 		if d.Facts.Dirty && d.caughtUpWithUnusedPrimary() {

@@ -15,7 +15,7 @@ import (
 
 // farBehind returns the links and the facts of a primary b in the fifth of its logs of 10 MiB. a has kept up, and the
 // unreachable c is in the first one. The dirty bitmap covers c, and half of 100 MiB is free.
-func farBehind() (map[string]string, Input) {
+func farBehind() (map[string]string, Facts) {
 	const logSize = 10 << 20
 	links := with(base, "primary", "b", "actual-a/is-primary", "0", "actual-b/is-primary", "1",
 		"replay-a", "log-000000005-b,0,0", "replay-b", "log-000000005-b,0,0", "replay-c", "log-000000001-b,0,0",
@@ -26,8 +26,8 @@ func farBehind() (map[string]string, Input) {
 			links["todo-"+m+"/"+name] = "1"
 		}
 	}
-	f := Input{Facts: Facts{Node: "b", Mode: ModeLogging, Heard: true, Current: log(5, "b"), Alive: map[string]bool{"a": true},
-		Space: space.State{Allowed: true, Free: 50 << 20}}}
+	f := Facts{Node: "b", Mode: ModeLogging, Heard: true, Current: log(5, "b"), Alive: map[string]bool{"a": true},
+		Space: space.State{Allowed: true, Free: 50 << 20}}
 	link := ""
 	for seq := 1; seq <= 5; seq++ {
 		link = version(seq, "b", logSize, link)
@@ -35,7 +35,7 @@ func farBehind() (map[string]string, Input) {
 		links[fmt.Sprintf("version-%09d-b", seq)] = link
 		f.Logs = append(f.Logs, LogFact{Name: log(seq, "b"), Size: logSize})
 	}
-	f.Parts.Absence = &AbsenceFacts{RegionsFrom: 1, GranulesFrom: 1, Total: 100 << 20, Reserve: 4 << 20}
+	f.Absence = &AbsenceFacts{RegionsFrom: 1, GranulesFrom: 1, Total: 100 << 20, Reserve: 4 << 20}
 	return links, f
 }
 
@@ -61,15 +61,15 @@ func TestAbsence(t *testing.T) {
 		acquits = "judge c given-up=false outdated=false"
 	)
 	tree := func(pairs ...string) map[string]string { return with(map[string]string{}, pairs...) }
-	record := func(f *Input) *AbsenceFacts { return f.Parts.Absence }
-	unrecorded := func(f *Input) { record(f).GranulesFrom = 0 }
-	short := func(f *Input) { f.Space.Level = space.LevelWarn }
-	usedUp := func(f *Input) { f.Space.Level = space.LevelPurge }
-	fifthLeft := func(f *Input) { f.Space.Free = 20 << 20 }
-	burst := func(f *Input) { record(f).Fall = 20 << 20 }
-	larger := func(f *Input) { record(f).Total = 1 << 30 }
-	deleted := func(f *Input) { f.Logs = f.Logs[4:] }
-	answers := func(f *Input) {
+	record := func(f *Facts) *AbsenceFacts { return f.Absence }
+	unrecorded := func(f *Facts) { record(f).GranulesFrom = 0 }
+	short := func(f *Facts) { f.Space.Level = space.LevelWarn }
+	usedUp := func(f *Facts) { f.Space.Level = space.LevelPurge }
+	fifthLeft := func(f *Facts) { f.Space.Free = 20 << 20 }
+	burst := func(f *Facts) { record(f).Fall = 20 << 20 }
+	larger := func(f *Facts) { record(f).Total = 1 << 30 }
+	deleted := func(f *Facts) { f.Logs = f.Logs[4:] }
+	answers := func(f *Facts) {
 		f.Alive["c"] = true
 		record(f).Changed = map[string]int64{"c": 1 << 20}
 	}
@@ -77,9 +77,9 @@ func TestAbsence(t *testing.T) {
 		outdates    = "judge c given-up=true outdated=true; "
 		watchesBoth = "watch [a c] crowding=[]"
 	)
-	withoutA := func(f *Input) { f.Alive["a"] = false }
-	standby := func(f *Input) {
-		f.Parts.Failover = &FailoverFacts{Record: schema.RoleRecord{Standbys: []schema.Standby{{Node: "c"}}}}
+	withoutA := func(f *Facts) { f.Alive["a"] = false }
+	standby := func(f *Facts) {
+		f.Failover = &FailoverFacts{Record: schema.RoleRecord{Standbys: []schema.Standby{{Node: "c"}}}}
 	}
 	givenUp := tree("defaults/overdue-c", `{"given_up":true,"log":1,"for_space":true}`)
 	links, _ := farBehind()
@@ -111,7 +111,7 @@ func TestAbsence(t *testing.T) {
 		{"there is space", nil, fifthLeft, watches},
 		{"space is short", nil, short, givesUp},
 		{"a burst can still end in time", nil, all(fifthLeft, burst), watches},
-		{"it is about to use the space up", nil, all(burst, func(f *Input) { f.Space.Free = 12 << 20 }), givesUp},
+		{"it is about to use the space up", nil, all(burst, func(f *Facts) { f.Space.Free = 12 << 20 }), givesUp},
 		{"the member returns by itself", returns, fifthLeft, givesUp},
 		{"... so a small part of the space is enough", returns, all(short, larger), givesUp},
 		{"it does so by default", with(unset, "../actual-c/capability", level08), fifthLeft, givesUp},
@@ -123,13 +123,13 @@ func TestAbsence(t *testing.T) {
 		{"its past would get a gap", with(returns, "actual-c/timeline", window), all(short, larger), watches},
 		{"its archive would get a gap", with(returns, "actual-c/archive", archive), all(short, larger), watches},
 		{"the record comes first", nil, all(short, unrecorded), records + watches},
-		{"it has failed", nil, all(short, unrecorded, func(f *Input) { record(f).Failed = true }), records + givesUp},
-		{"this disk is younger", nil, all(short, unrecorded, func(f *Input) { record(f).RegionsFrom = 3 }), givesUp},
-		{"other files take the space", nil, all(usedUp, func(f *Input) { record(f).Total = 100 << 30 }), watches},
+		{"it has failed", nil, all(short, unrecorded, func(f *Facts) { record(f).Failed = true }), records + givesUp},
+		{"this disk is younger", nil, all(short, unrecorded, func(f *Facts) { record(f).RegionsFrom = 3 }), givesUp},
+		{"other files take the space", nil, all(usedUp, func(f *Facts) { record(f).Total = 100 << 30 }), watches},
 		{"a past takes the space", nil, all(short, larger), watches},
 		{"it has given that back", nil, all(usedUp, larger), givesUp},
-		{"near the emergency limit", nil, func(f *Input) { f.Space.Limit = 47 }, givesUp},
-		{"no emergency mode", nil, all(usedUp, func(f *Input) { f.Space.Allowed = false }), watches},
+		{"near the emergency limit", nil, func(f *Facts) { f.Space.Limit = 47 }, givesUp},
+		{"no emergency mode", nil, all(usedUp, func(f *Facts) { f.Space.Allowed = false }), watches},
 		{"a standby", nil, all(usedUp, standby), watches},
 		{"a FLUSH needs it", tree("sync-mode", "sync,2"), usedUp, watches},
 		{"another member confirms", tree("sync-mode", "sync,1"), short, givesUp},
@@ -151,7 +151,7 @@ func TestAbsence(t *testing.T) {
 		{"... for which no automatic resync waits", withDamage(returns, 1), all(answers, withoutA), outdates + watchesBoth},
 		{"... but this disk lacks that log", withDamage(tree("replay-b", "log-000000001-b,0,0"), 1), answers, watches},
 		{"the damage was in another log", withDamage(tree(), 2), answers, watches},
-		{"its changes are measured", nil, func(f *Input) { f.Alive["c"] = true }, "measure changes; " + watches},
+		{"its changes are measured", nil, func(f *Facts) { f.Alive["c"] = true }, "measure changes; " + watches},
 		{"a secondary only asks", tree("primary", "a"), short, "watch [c] crowding=[c]"},
 		{"also during its sync", tree("primary", "a", "syncstatus-b", "0"), short, "watch [c] crowding=[c]"},
 		{"a secondary has asked", asks, all(), givesUp},
@@ -184,14 +184,14 @@ func TestPurgeAwaitsRecords(t *testing.T) {
 	reads := with(withRoom(links, "a", 64, true),
 		"actual-a/is-attached", "1", "defaults/overdue-c", `{"given_up":true,"log":1,"for_space":true}`)
 	hasRead := with(reads, "actual-a/trailing", `{"recorded":["c"]}`)
-	unrecorded := func(f *Input) { f.Parts.Absence.GranulesFrom = 0 }
-	failed := func(f *Input) { f.Parts.Absence.Failed = true }
-	burst := func(f *Input) { f.Parts.Absence.Fall = 60 << 20 }
-	usedUp := func(f *Input) { f.Space.Level = space.LevelPurge }
+	unrecorded := func(f *Facts) { f.Absence.GranulesFrom = 0 }
+	failed := func(f *Facts) { f.Absence.Failed = true }
+	burst := func(f *Facts) { f.Absence.Fall = 60 << 20 }
+	usedUp := func(f *Facts) { f.Space.Level = space.LevelPurge }
 	for _, r := range []row{
 		{"the primary waits for a secondary", reads, all(), ""},
 		{"... until that has read the logs", hasRead, all(), everywhere},
-		{"... or is silent", reads, func(f *Input) { f.Alive = nil }, everywhere},
+		{"... or is silent", reads, func(f *Facts) { f.Alive = nil }, everywhere},
 		{"... or has closed its disk", with(reads, "actual-a/is-attached", "0"), all(), everywhere},
 		{"... or is full", with(reads, "./"+schema.SpaceLevel.Of("a").Path, "2"), all(), everywhere},
 		{"its own space is used up", reads, usedUp, everywhere},
@@ -216,7 +216,7 @@ func TestPurgeAwaitsRecords(t *testing.T) {
 }
 
 // onSecondary turns the facts of farBehind into those of a.
-func onSecondary(f *Input) {
+func onSecondary(f *Facts) {
 	f.Node = "a"
 	f.Mode = ModeReplaying
 	f.Alive = map[string]bool{"b": true}
@@ -226,7 +226,7 @@ func TestSecondaryReportsRecord(t *testing.T) {
 	for firstRead, want := range map[int][]string{0: nil, 1: {"c"}, 2: nil} {
 		links, f := farBehind()
 		onSecondary(&f)
-		f.Parts.Absence.GranulesFrom = firstRead
+		f.Absence.GranulesFrom = firstRead
 		d := newDecision(snapshot(t, links), "r0", f)
 		planAbsence(d.Decision)
 		watch, _ := d.Actions[len(d.Actions)-1].(WatchAbsence)

@@ -14,7 +14,7 @@ func (d *decision) sayOtherDisk() {
 	do := fmt.Sprintf("to overwrite it with a new copy, run marsadm invalidate %s on %s", d.Res, node)
 	if d.isEdited() {
 		d.Say(ReasonOtherDisk, "%s was changed while it was closed, and a scrub has found it different, so it is not used; %s",
-			d.Intent.Disk, do)
+			d.Self.Disk, do)
 		return
 	}
 	if d.Primary == node {
@@ -28,17 +28,17 @@ func (d *decision) sayOtherDisk() {
 	}
 	d.Say(ReasonOtherDisk, "%s does not have what %s has written to the disk of %s: %d of %d sampled places differ, "+
 		"so it is not used. Give %s its own disk back, in its present state; %s",
-		d.Intent.Disk, node, d.Res, o.Differ, o.Places, node, do)
+		d.Self.Disk, node, d.Res, o.Differ, o.Places, node, do)
 }
 
 // sayRestored reports that this node was restored from an older state, until its replay is at the former position
 // again.
 func (d *decision) sayRestored() {
-	if to := d.Facts.Restored; to.Seq > 0 && d.Intent.PosOK && symlinktree.CompareReplay(d.Intent.Pos, to) < 0 {
+	if to := d.Facts.Restored; to.Seq > 0 && d.Self.PosOK && symlinktree.CompareReplay(d.Self.Pos, to) < 0 {
 		d.Say(ReasonRestored,
 			"%s was restored from an older state of its disk or its tree: it stands at %s and was at %s before. "+
 				"It is consistent when its replay has got there again; if the logs are gone: marsadm invalidate %s",
-			d.Facts.Node, d.Intent.Pos, fmt.Sprintf("%s,%d", to.Log(), to.Min), d.Res)
+			d.Facts.Node, d.Self.Pos, fmt.Sprintf("%s,%d", to.Log(), to.Min), d.Res)
 	}
 }
 

@@ -24,13 +24,13 @@ func TestFollowsTheSideItWasCopiedFrom(t *testing.T) {
 		}
 		return m
 	}
-	stands := func(f *Input) { f.Ingested, f.Logs = 300, []LogFact{{Name: log(1, "a"), Size: 300}} }
-	stopped := func(f *Input) { stands(f); f.Fetch = nil }
+	stands := func(f *Facts) { f.Ingested, f.Logs = 300, []LogFact{{Name: log(1, "a"), Size: 300}} }
+	stopped := func(f *Facts) { stands(f); f.Fetch = nil }
 	rotated := []string{"version-000000001-a", version(1, "a", 300, ""), "version-000000002-a", version(2, "a", 40, version(1, "a", 300, ""))}
 	for _, r := range []row{
 		{"fetch continues", tree, stopped, "fetch log-000000001-a from a"},
 		{"a running fetch continues", tree, stands, ""},
-		{"next log", with(rotated...), func(f *Input) {
+		{"next log", with(rotated...), func(f *Facts) {
 			stands(f)
 			f.Fetch = nil
 			f.Logs = append(f.Logs, LogFact{Name: log(2, "a"), Size: 40})
@@ -59,8 +59,8 @@ func TestNoReplayOnAnotherBranch(t *testing.T) {
 		}
 		return m
 	}
-	has := func(logs ...logfile.Name) func(*Input) {
-		return func(f *Input) {
+	has := func(logs ...logfile.Name) func(*Facts) {
+		return func(f *Facts) {
 			f.Fetch, f.Alive = nil, nil
 			for _, l := range logs {
 				f.Logs = append(f.Logs, LogFact{Name: l, Size: 50})

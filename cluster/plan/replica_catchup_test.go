@@ -9,7 +9,7 @@ import (
 )
 
 // lagging returns links and facts of b in the first of n logs of a, with copies of all of them.
-func lagging(t testing.TB, n int) (links map[string]string, f Input) {
+func lagging(t testing.TB, n int) (links map[string]string, f Facts) {
 	links = make(map[string]string)
 	maps.Copy(links, base)
 	f = caughtUpFacts()

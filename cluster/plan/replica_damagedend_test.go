@@ -7,7 +7,7 @@ import (
 )
 
 func TestDamagedEnd(t *testing.T) {
-	found := func(f *Input) { f.Parts.DamagedEnd = logfile.Position{Log: log(1, "a"), Offset: 60} }
+	found := func(f *Facts) { f.DamagedEnd = logfile.Position{Log: log(1, "a"), Offset: 60} }
 	const refetch = "refetch log-000000001-a at 60"
 	runRows(t, []row{
 		{"found", nil, found, refetch},

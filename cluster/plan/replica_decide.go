@@ -24,7 +24,7 @@ type Plan struct {
 //
 // At most one action that changes the mode of the engine (attach, recover, start logging, ...) is returned per call,
 // because it changes the facts.
-func Decide(s *symlinktree.Snapshot, r symlinktree.Resource, f Input) Plan {
+func Decide(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) Plan {
 	d := newDecision(s, r, f)
 	d.run()
 	p := Plan{Actions: d.Actions}
@@ -49,7 +49,7 @@ type decision struct {
 }
 
 // newDecision computes what follows from the inputs. It chooses no action.
-func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Input) *decision {
+func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Facts) *decision {
 	d := &decision{Decision: NewDecision(s, r, f)}
 	d.replica, d.sourceDiverged = d.describeReplica()
 	if !f.Current.IsZero() && f.Mode != ModeLogging { // a primary follows no other history
@@ -61,16 +61,16 @@ func newDecision(s *symlinktree.Snapshot, r symlinktree.Resource, f Input) *deci
 		d.Damaged = "it ends inside a record, although its writer has left it"
 		d.DamagedAt = f.Ingested
 	}
-	d.Primary = Designated(d.Decision)
+	d.Primary = designated(d.Decision)
 	d.Forced = TakesOver(d.Decision)
 	return d
 }
 
 func (d *decision) attach() {
 	switch {
-	case d.Intent.Size <= 0:
+	case d.Self.Size <= 0:
 		d.Say(ReasonAttach, "%s has no size link yet", d.Res)
-	case !d.Intent.PosOK:
+	case !d.Self.PosOK:
 		link := schema.Replay.Of(d.Res, d.Facts.Node)
 		d.Say(ReasonReplayLink, "%s=%q is not a log position; marsadm invalidate %s sets a new one", link.Path, link.Text(d.Tree), d.Res)
 	default:

@@ -9,8 +9,8 @@ func leadingTree(more ...string) map[string]string {
 }
 
 // all combines changes of the facts.
-func all(changes ...func(*Input)) func(*Input) {
-	return func(f *Input) {
+func all(changes ...func(*Facts)) func(*Facts) {
+	return func(f *Facts) {
 		for _, apply := range changes {
 			apply(f)
 		}
@@ -23,18 +23,18 @@ func runRows(t *testing.T, rows []row) {
 	}
 }
 
-func inTransition(f *Input) { f.Busy = "rotate" }
-func afterFailure(f *Input) { f.Holdoff = "rotate of r0: no space" }
-func rotationDue(f *Input)  { f.RotateSize = 1 }
+func inTransition(f *Facts) { f.Busy = "rotate" }
+func afterFailure(f *Facts) { f.Holdoff = "rotate of r0: no space" }
+func rotationDue(f *Facts)  { f.RotateSize = 1 }
 
-func rewindWaits(f *Input) {
+func rewindWaits(f *Facts) {
 	f.Withheld = true
-	f.Parts.Rewind.Wanted = true
-	f.Parts.Rewind.AwaitsClose = true
+	f.Rewind.Wanted = true
+	f.Rewind.AwaitsClose = true
 }
 
 func TestRewindClosesDevice(t *testing.T) {
-	used := func(f *Input) { f.Parts.Rewind.InUse = true }
+	used := func(f *Facts) { f.Rewind.InUse = true }
 	runRows(t, []row{
 		{"unused", leadingTree(), all(leading, rewindWaits), "close-device"},
 		{"in use", leadingTree(), all(leading, rewindWaits, used), "refuse rewind"},
@@ -46,7 +46,7 @@ func TestRewindClosesDevice(t *testing.T) {
 }
 
 func TestAttachFuse(t *testing.T) {
-	missing := func(f *Input) { f.Parts.FuseMissing = true }
+	missing := func(f *Facts) { f.FuseMissing = true }
 	runRows(t, []row{
 		{"ordered", leadingTree(), all(leading, missing, rotationDue), "attach-fuse; rotate log-000000003-b"},
 		{"during a transition", leadingTree(), all(leading, missing, inTransition), ""},
@@ -55,7 +55,7 @@ func TestAttachFuse(t *testing.T) {
 }
 
 func TestDetachFuse(t *testing.T) {
-	unwanted := func(f *Input) { f.Parts.FuseUnwanted = true }
+	unwanted := func(f *Facts) { f.FuseUnwanted = true }
 	runRows(t, []row{
 		{"ordered", leadingTree(), all(leading, unwanted), "detach-fuse"},
 		{"during a transition", leadingTree(), all(leading, unwanted, inTransition), ""},

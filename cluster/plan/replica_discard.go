@@ -11,7 +11,7 @@ import (
 // discard moves logs aside that are in no member's history. done: a stale copy is in the way, so the node must do
 // nothing else now.
 func (d *decision) discard() (done bool) {
-	if d.Facts.Mode == ModeDetached || !d.Intent.Member || d.Facts.Unconfirmed || d.Facts.Closing {
+	if d.Facts.Mode == ModeDetached || !d.Self.Member || d.Facts.Unconfirmed || d.Facts.Closing {
 		return false
 	}
 	if len(d.Facts.Stale) > 0 {
@@ -26,7 +26,7 @@ func (d *decision) discard() (done bool) {
 	if !d.Facts.Listed {
 		return false // the search reads the whole history
 	}
-	if d.Busy || d.Intent.DiskPosition().Log != d.Facts.Current {
+	if d.Busy || d.Self.DiskPosition().Log != d.Facts.Current {
 		return false // the engine uses logs that the links do not show yet
 	}
 	var logs []logfile.Name

@@ -23,8 +23,8 @@ func merged(trees ...map[string]string) map[string]string {
 	return all
 }
 
-func hasLog(name logfile.Name, more ...func(*Input)) func(*Input) {
-	return func(f *Input) {
+func hasLog(name logfile.Name, more ...func(*Facts)) func(*Facts) {
+	return func(f *Facts) {
 		f.Logs, f.Listed = append(f.Logs, LogFact{Name: name, Size: 50}), true
 		for _, change := range more {
 			change(f)
@@ -35,16 +35,16 @@ func hasLog(name logfile.Name, more ...func(*Input)) func(*Input) {
 func TestDiscardRows(t *testing.T) {
 	// c was forced at offset 60, and was copied from a since.
 	forked := map[string]string{"lineage-000000002-c": lineageLink(60), "replay-a": "log-000000001-a,100,0", "replay-c": "log-000000001-a,100,0"}
-	stale := func(name logfile.Name) func(*Input) {
-		return func(f *Input) { f.Stale = []logfile.Name{name} }
+	stale := func(name logfile.Name) func(*Facts) {
+		return func(f *Facts) { f.Stale = []logfile.Name{name} }
 	}
 	for _, r := range []row{
 		{"a copy of a discarded log", forked, hasLog(log(2, "c")), "discard 1 logs from log-000000002-c"},
-		{"... not during a transition", forked, hasLog(log(2, "c"), func(f *Input) { f.Busy = "rewrite" }), ""},
+		{"... not during a transition", forked, hasLog(log(2, "c"), func(f *Facts) { f.Busy = "rewrite" }), ""},
 		{"... not before the disk is in the log of the engine", merged(forked, map[string]string{"replay-b": "log-000000001-c,0,0"}), hasLog(log(2, "c")), ""},
 		{"a stale copy of a later log", nil, stale(log(2, "a")), "stop-fetch; discard 1 logs from log-000000002-a"},
 		{"a stale copy of the current log: replay stops first", nil, stale(log(1, "a")), "stop-fetch; replay false"},
-		{"... then it goes", nil, func(f *Input) { idle(f); stale(log(1, "a"))(f) }, "discard 1 logs from log-000000001-a"},
+		{"... then it goes", nil, func(f *Facts) { idle(f); stale(log(1, "a"))(f) }, "discard 1 logs from log-000000001-a"},
 	} {
 		t.Run(r.name, r.run)
 	}
@@ -55,10 +55,10 @@ func TestRefusedLogRows(t *testing.T) {
 	two := version(2, "a", 50, version(1, "a", 100, ""))
 	tree := map[string]string{"primary": "b", "actual-a/is-primary": "0", "version-000000002-a": two, "replay-a": "log-000000002-a,50,0"}
 	forced := merged(tree, map[string]string{"todo-b/connect": "0", "todo-b/accept-loss": "log-000000001-a,100"})
-	refused := hasLog(log(2, "a"), func(f *Input) {
+	refused := hasLog(log(2, "a"), func(f *Facts) {
 		f.Fetch, f.RefusedLog, f.Holdoff = nil, log(2, "a"), "next log-000000002-a: refused"
 	})
-	entered := hasLog(log(2, "a"), func(f *Input) {
+	entered := hasLog(log(2, "a"), func(f *Facts) {
 		f.Fetch, f.Current, f.Ingested, f.RefusedLog, f.Damaged, f.DamagedAt = nil, log(2, "a"), 0, log(2, "a"), "refused", -1
 	})
 	for _, r := range []row{
@@ -73,7 +73,7 @@ func TestRefusedLogRows(t *testing.T) {
 
 func TestNewLogAvoidsUsedNames(t *testing.T) {
 	designated := map[string]string{"primary": "b", "actual-a/is-primary": "0"}
-	inEmptyLog := func(f *Input) {
+	inEmptyLog := func(f *Facts) {
 		idle(f)
 		f.Current, f.Ingested, f.Logs = log(2, "b"), 0, []LogFact{{Name: log(2, "b"), Size: 0}}
 	}

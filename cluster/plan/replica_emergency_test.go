@@ -17,15 +17,15 @@ func TestEmergencyMessages(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		tree  map[string]string
-		facts func(f *Input)
+		facts func(f *Facts)
 		key   string
 		want  []string
 	}{
 		{"full", primaryTree(nil), withSpace(level(4)), ReasonEmergency, []string{"level 4 of 4"}},
 		{"limit of the resource", primaryTree(nil), withSpace(limit), ReasonEmergency, []string{"less than 30%", "set-emergency-limit"}},
 		{"not enough free yet", primaryTree(nil), withSpace(func(s *space.State) { s.Level, s.Emergency = 2, true }), ReasonEmergency, []string{"was used up", "level 2"}},
-		{"a quota", primaryTree(nil), withSpace(level(0), full, func(f *Input) { f.LogSize = 0 }), ReasonEmergency, []string{"quota"}},
-		{"about to end", primaryTree(nil), withSpace(level(0), func(f *Input) { f.LogState, f.Current = LogBypassed, log(13, "b") }), ReasonEmergency, []string{"about to end"}},
+		{"a quota", primaryTree(nil), withSpace(level(0), full, func(f *Facts) { f.LogSize = 0 }), ReasonEmergency, []string{"quota"}},
+		{"about to end", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = LogBypassed, log(13, "b") }), ReasonEmergency, []string{"about to end"}},
 		{"secondary, while it lasts", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "actual-a/has-emergency": "1"}, nil, ReasonHole, []string{"is out of date", "when that is over, marsadm invalidate"}},
 		{"secondary, afterwards", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "actual-a/has-emergency": "0"}, nil, ReasonHole, []string{"is out of date", "; marsadm invalidate"}},
 		{"secondary that lacks a deleted log before the gap", linksAfterGap("syncstatus-b", "4096", "version-000000001-a", version(1, "a", 200, ""),
@@ -71,31 +71,31 @@ func TestDecideSpace(t *testing.T) {
 		{"... and has not replayed everything before the gap", beforeGap("50"), withSpace(level(1), afterGap), "say:wrn-space-low"},
 		{"a member is joining", primaryTree(map[string]string{"replay-c": ""}), withSpace(level(1)), "say:wrn-space-low"},
 		{"a large log that all members are in is rotated", primaryTree(nil),
-			withSpace(level(1), func(f *Input) { f.LogSize, f.Logs = 2<<20, f.Logs[1:] }), "say:wrn-space-low; rotate log-000000003-b"},
+			withSpace(level(1), func(f *Facts) { f.LogSize, f.Logs = 2<<20, f.Logs[1:] }), "say:wrn-space-low; rotate log-000000003-b"},
 		{"... not while a member is in an earlier one", primaryTree(map[string]string{"replay-c": "log-000000001-a,50,0"}),
-			withSpace(level(1), func(f *Input) { f.LogSize = 2 << 20 }), "say:wrn-space-low"},
+			withSpace(level(1), func(f *Facts) { f.LogSize = 2 << 20 }), "say:wrn-space-low"},
 		{"primary, level 4: emergency mode", primaryTree(nil), withSpace(level(4)), "say:err-space-low; say:err-emergency; bypass log, next log-000000013-b"},
 		{"primary, limit of the resource: the same", primaryTree(nil), withSpace(limit), "say:err-emergency; bypass log, next log-000000013-b"},
 		{"the next number is after all used ones", primaryTree(map[string]string{"maxnr": "7"}), withSpace(limit), "say:err-emergency; bypass log, next log-000000018-b"},
 		{"... and after those of other members", primaryTree(map[string]string{"version-000000009-c": version(9, "c", 1, "")}), withSpace(limit), "say:err-emergency; bypass log, next log-000000020-b"},
 		{"emergency mode is not allowed", primaryTree(nil), withSpace(forbidden), "say:err-space-low; purge 1 logs up to log-000000001-a everywhere=true"},
-		{"busy: later", primaryTree(nil), withSpace(limit, func(f *Input) { f.Busy = "rotate" }), "say:err-emergency"},
-		{"no longer designated, and in use: the same", primaryTree(map[string]string{"primary": "a"}), withSpace(limit, func(f *Input) { f.OpenCount = 1 }),
+		{"busy: later", primaryTree(nil), withSpace(limit, func(f *Facts) { f.Busy = "rotate" }), "say:err-emergency"},
+		{"no longer designated, and in use: the same", primaryTree(map[string]string{"primary": "a"}), withSpace(limit, func(f *Facts) { f.OpenCount = 1 }),
 			"say:inf-primary; say:err-emergency; bypass log, next log-000000013-b"},
 		{"... not in use: no gap is necessary", primaryTree(map[string]string{"primary": "a"}), withSpace(limit), "demote"},
 		{"a new device waits for emergency mode", primaryTree(nil),
-			withSpace(limit, func(f *Input) { f.Exported = false }), "say:err-emergency; bypass log, next log-000000013-b"},
-		{"in emergency mode: the device appears", primaryTree(nil), withSpace(limit, func(f *Input) { f.Exported, f.LogState, f.Logs = false, LogBypassed, nil }),
+			withSpace(limit, func(f *Facts) { f.Exported = false }), "say:err-emergency; bypass log, next log-000000013-b"},
+		{"in emergency mode: the device appears", primaryTree(nil), withSpace(limit, func(f *Facts) { f.Exported, f.LogState, f.Logs = false, LogBypassed, nil }),
 			"say:err-emergency; export"},
-		{"in emergency mode: no rotation, but logs are deleted", primaryTree(nil), withSpace(limit, func(f *Input) { f.LogState, f.RotateSize = LogBypassed, 1 }),
+		{"in emergency mode: no rotation, but logs are deleted", primaryTree(nil), withSpace(limit, func(f *Facts) { f.LogState, f.RotateSize = LogBypassed, 1 }),
 			"say:err-emergency; purge 1 logs up to log-000000001-a everywhere=true"},
-		{"emergency mode is over: the log after the gap", primaryTree(nil), withSpace(level(0), func(f *Input) { f.LogState, f.Current = LogBypassed, log(13, "b") }),
+		{"emergency mode is over: the log after the gap", primaryTree(nil), withSpace(level(0), func(f *Facts) { f.LogState, f.Current = LogBypassed, log(13, "b") }),
 			"say:err-emergency; start logging log-000000013-b"},
 		{"the log had no space, and the file system has none", primaryTree(nil), withSpace(level(2), full), "say:err-space-low; say:err-emergency; bypass log, next log-000000013-b"},
 		{"the log had no space, but now there is some: another log", primaryTree(nil), withSpace(level(0), full), "start logging log-000000003-b"},
-		{"... unless nothing could be written to this one", primaryTree(nil), withSpace(level(0), full, func(f *Input) { f.LogSize = 0 }),
+		{"... unless nothing could be written to this one", primaryTree(nil), withSpace(level(0), full, func(f *Facts) { f.LogSize = 0 }),
 			"say:err-emergency; bypass log, next log-000000013-b"},
-		{"a log that failed for another reason is replaced first", primaryTree(nil), withSpace(level(4), func(f *Input) { f.LogState = LogFailed }),
+		{"a log that failed for another reason is replaced first", primaryTree(nil), withSpace(level(4), func(f *Facts) { f.LogState = LogFailed }),
 			"say:err-space-low; purge 1 logs up to log-000000001-a everywhere=true; start logging log-000000003-b"},
 
 		{"secondary, level 2: it keeps what it has not replayed", nil, secondary(level(2)), "say:err-space-low"},
@@ -113,21 +113,21 @@ func TestDecideSpace(t *testing.T) {
 		{"a gap in another history does not matter", map[string]string{"version-000000014-c": hole14}, nil, ""},
 		{"a sync starts over if its source is after a gap, but not during emergency mode", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "syncstatus-b": "1024", "actual-a/is-emergency": "1"}, nil,
 			"stop-fetch; restart sync; say:inf-sync-start"},
-		{"... and is stopped first if it runs", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "syncstatus-b": "1024", "actual-a/is-emergency": "1"}, func(f *Input) { f.Syncing = "a" },
+		{"... and is stopped first if it runs", map[string]string{"replay-a": "log-000000015-a,0,0", "version-000000014-a": hole14, "syncstatus-b": "1024", "actual-a/is-emergency": "1"}, func(f *Facts) { f.Syncing = "a" },
 			"stop-fetch; stop-sync; say:inf-sync-start"},
 		{"no sync from a primary in emergency mode", map[string]string{"syncstatus-b": "0", "actual-a/is-emergency": "1"}, nil, "say:inf-sync-start"},
-		{"no sync before its turn", map[string]string{"syncstatus-b": "0"}, func(f *Input) { f.SyncQueued = true }, "say:inf-sync-start"},
-		{"a sync that has lost its turn stops", map[string]string{"syncstatus-b": "0"}, func(f *Input) { f.SyncQueued, f.Syncing = true, "a" }, "stop-sync; say:inf-sync-start"},
+		{"no sync before its turn", map[string]string{"syncstatus-b": "0"}, func(f *Facts) { f.SyncQueued = true }, "say:inf-sync-start"},
+		{"a sync that has lost its turn stops", map[string]string{"syncstatus-b": "0"}, func(f *Facts) { f.SyncQueued, f.Syncing = true, "a" }, "stop-sync; say:inf-sync-start"},
 		{"after its own gap, and others continued from before it", map[string]string{"primary": "c", "actual-a/is-primary": "", "actual-c/is-primary": "1",
 			"replay-c": "log-000000002-c,0,9", "version-000000002-c": version(2, "c", 9, v1), "replay-b": "log-000000015-b,0,0",
 			"version-000000014-b": holeOf("b"), "version-000000015-b": version(15, "b", 0, holeOf("b"))},
-			func(f *Input) {
+			func(f *Facts) {
 				f.Current, f.Ingested, f.Recovered, f.Fetch = log(15, "b"), 0, true, nil
 				f.Logs = []LogFact{{Name: log(15, "b"), Size: 0}}
 			}, "say:err-splitbrain-detected"},
 		{"restarted in emergency mode: the log after the gap", map[string]string{"primary": "b", "actual-a/is-primary": "", "replay-b": "log-000000015-b,0,0",
 			"version-000000014-b": holeOf("b")},
-			func(f *Input) {
+			func(f *Facts) {
 				f.Mode, f.Current, f.Ingested, f.Fetch, f.Logs = ModeIdle, log(15, "b"), 0, nil, nil
 				level(4)(&f.Space)
 			}, "say:err-space-low; start logging log-000000015-b"},
@@ -143,24 +143,24 @@ func beforeGap(at string) map[string]string {
 		"version-000000014-b": holeOf("b"), "version-000000015-b": version(15, "b", 500, holeOf("b"))})
 }
 
-func afterGap(f *Input) { f.Current, f.Logs[1].Name = log(15, "b"), log(15, "b") }
+func afterGap(f *Facts) { f.Current, f.Logs[1].Name = log(15, "b"), log(15, "b") }
 
 // primaryFacts makes b the primary, which writes its log 2.
-func primaryFacts(f *Input) {
+func primaryFacts(f *Facts) {
 	f.Mode, f.Recovered, f.Exported, f.Fetch = ModeLogging, true, true, nil
 	f.Current, f.Ingested, f.LogSize = log(2, "b"), 500, 500
 	f.Logs = []LogFact{{Name: log(1, "a"), Size: 100}, {Name: log(2, "b"), Size: 500}}
 	f.Space.Allowed = true
 }
 
-func full(f *Input) { f.LogState = LogFull }
+func full(f *Facts) { f.LogState = LogFull }
 
 const hole14 = "00000000000000000000000000000000,log-000000014-a,0:"
 
 // holeOf returns hole14 with another host.
 func holeOf(host string) string { return strings.Replace(hole14, "-a", "-"+host, 1) }
 
-func inThirdLog(f *Input) {
+func inThirdLog(f *Facts) {
 	level(2)(&f.Space)
 	f.Current, f.Ingested, f.Fetch = log(3, "a"), 0, &FetchFact{Log: log(3, "a"), Peer: "a", Limit: -1}
 	f.Logs = []LogFact{{Name: log(1, "a"), Size: 100}, {Name: log(2, "a"), Size: 10}, {Name: log(3, "a"), Size: 0}}
@@ -180,8 +180,8 @@ func primaryTree(more map[string]string) map[string]string {
 	return m
 }
 
-func secondary(set func(s *space.State)) func(f *Input) {
-	return func(f *Input) { set(&f.Space) }
+func secondary(set func(s *space.State)) func(f *Facts) {
+	return func(f *Facts) { set(&f.Space) }
 }
 
 // thirdLog returns the links while a writes its third log, which the secondary b replays.
@@ -199,8 +199,8 @@ func with(m map[string]string, kv ...string) map[string]string {
 	return m
 }
 
-func withSpace(set func(s *space.State), more ...func(f *Input)) func(f *Input) {
-	return func(f *Input) {
+func withSpace(set func(s *space.State), more ...func(f *Facts)) func(f *Facts) {
+	return func(f *Facts) {
 		primaryFacts(f)
 		set(&f.Space)
 		for _, m := range more {
@@ -229,19 +229,19 @@ func TestMessageReasons(t *testing.T) {
 	incomplete := map[string]string{"syncstatus-b": "0"}
 	for _, c := range []struct {
 		tree  map[string]string
-		facts func(f *Input)
+		facts func(f *Facts)
 		key   string
 		want  message.Code
 	}{
 		{primaryTree(nil), limit, ReasonEmergency, message.EmergencyLimit},
 		{primaryTree(nil), withSpace(level(4)), ReasonEmergency, message.Other},
-		{nil, func(f *Input) { f.Space.Emergency = true }, ReasonFetch, message.EmergencyLimit},
-		{nil, func(f *Input) { f.Space.Emergency, f.Space.Level = true, space.LevelFetch }, ReasonFetch, message.NoSpace},
-		{nil, func(f *Input) { f.Logs, f.Alive = nil, nil }, ReasonFetch, message.NoSource},
-		{nil, func(f *Input) { f.Logs, f.FetchError = nil, "x" }, ReasonFetchStalled, message.Other},
-		{nil, func(f *Input) { f.Logs, f.FetchError, f.FetchTimedOut = nil, "x", true }, ReasonFetchStalled, message.TimedOut},
-		{incomplete, func(f *Input) { f.SyncQueued = true }, ReasonSyncStart, message.Queued},
-		{incomplete, func(f *Input) { f.Alive = nil }, ReasonSyncStart, message.Other},
+		{nil, func(f *Facts) { f.Space.Emergency = true }, ReasonFetch, message.EmergencyLimit},
+		{nil, func(f *Facts) { f.Space.Emergency, f.Space.Level = true, space.LevelFetch }, ReasonFetch, message.NoSpace},
+		{nil, func(f *Facts) { f.Logs, f.Alive = nil, nil }, ReasonFetch, message.NoSource},
+		{nil, func(f *Facts) { f.Logs, f.FetchError = nil, "x" }, ReasonFetchStalled, message.Other},
+		{nil, func(f *Facts) { f.Logs, f.FetchError, f.FetchTimedOut = nil, "x", true }, ReasonFetchStalled, message.TimedOut},
+		{incomplete, func(f *Facts) { f.SyncQueued = true }, ReasonSyncStart, message.Queued},
+		{incomplete, func(f *Facts) { f.Alive = nil }, ReasonSyncStart, message.Other},
 	} {
 		links, f := maps.Clone(base), caughtUpFacts()
 		maps.Copy(links, c.tree)

@@ -13,8 +13,8 @@ import (
 
 func TestAutomaticFailover(t *testing.T) {
 	type takeover = FailoverFacts
-	has := func(facts takeover) func(*Input) {
-		return func(f *Input) { f.Parts.Failover = &facts }
+	has := func(facts takeover) func(*Facts) {
+		return func(f *Facts) { f.Failover = &facts }
 	}
 	const afterAllLinks = symlinktree.Stamp(1 << 62)
 	event := schema.Takeover{Term: 2, From: "a", To: "b", At: afterAllLinks}
@@ -29,11 +29,11 @@ func TestAutomaticFailover(t *testing.T) {
 	}
 	permitted := has(takeover{Record: claimed, FailoverWritten: true, MayPromote: true})
 	diskFails := all(leading, has(takeover{Record: held, DiskFailed: true}))
-	unheard := func(f *Input) {
+	unheard := func(f *Facts) {
 		f.Heard = false
 		f.Unheard = "c"
 	}
-	noSpace := func(f *Input) {
+	noSpace := func(f *Facts) {
 		f.Space.Allowed = true
 		f.Space.Emergency = true
 	}
@@ -41,7 +41,7 @@ func TestAutomaticFailover(t *testing.T) {
 	released := with(designated, "actual-a/is-primary", "0")
 	switchedOn := leadingTree("defaults/auto-failover", `{"switch":"on"}`)
 	// standby returns the facts of b as the standby of a, which has been unreachable for a time.
-	standby := func(silence time.Duration, changes ...func(*RecordFacts)) func(*Input) {
+	standby := func(silence time.Duration, changes ...func(*RecordFacts)) func(*Facts) {
 		end := logfile.Position{Log: logfile.Name{Seq: 1, Host: "a"}, Offset: 100}
 		choice := &RecordFacts{Node: "b", Record: heldByA, Confirmed: end, QuorumAge: time.Hour,
 			RecordTreeState: RecordTreeState{Primary: "a", Settings: schema.FailoverSettings{Switch: schema.FailoverOn}},
@@ -74,7 +74,7 @@ func TestAutomaticFailover(t *testing.T) {
 			"update record to promote; say:inf-primary"},
 		{"permitted", designated, all(idle, permitted), "update record to promote; start logging log-000000002-b"},
 		{"serving", leadingTree(), all(leading, has(takeover{Record: held})), "update record"},
-		{"the old primary is deposed", leadingTree(), all(leading, has(takeover{Record: heldByA}), func(f *Input) { f.Deposed = true }),
+		{"the old primary is deposed", leadingTree(), all(leading, has(takeover{Record: heldByA}), func(f *Facts) { f.Deposed = true }),
 			"update record; demote"},
 
 		{"a takeover waits for no member", designated, all(idle, permitted, unheard),
@@ -89,7 +89,7 @@ func TestAutomaticFailover(t *testing.T) {
 		{"too many takeovers", nil, has(takeover{Record: overruling(flapping)}), "update record; take over from a pause=true; stop-fetch"},
 		{"overruled designation", nil, has(takeover{Record: overruling(held)}), "update record; designate holder"},
 
-		{"a gap waits for the standbys", designated, all(idle, permitted, func(f *Input) { f.Tainted = true }),
+		{"a gap waits for the standbys", designated, all(idle, permitted, func(f *Facts) { f.Tainted = true }),
 			"update record to promote without standbys"},
 		{"emergency mode waits for them", leadingTree(), all(leading, noSpace, has(takeover{Record: held})),
 			"update record without standbys; say:" + ReasonEmergency},

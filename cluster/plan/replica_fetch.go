@@ -127,7 +127,7 @@ func (d *decision) relayOf(log logfile.Name, have int64) (peer string, relayed b
 	if running || (holds && canCompare) {
 		return d.Relay, true
 	}
-	return "", !d.Parts.Site.Now[d.Relay].Passed(logfile.Position{Log: log})
+	return "", !d.Facts.Site.Now[d.Relay].Passed(logfile.Position{Log: log})
 }
 
 // changesSource reports whether the running subscription ends in favour of peer. It does not end only because peer has
@@ -137,7 +137,7 @@ func (d *decision) changesSource(peer string) bool {
 	if running == peer {
 		return false
 	}
-	return !d.reachable(running) || d.morePreferred(peer) || ChangesSource(d.Decision, peer)
+	return !d.reachable(running) || d.morePreferred(peer) || changesSource(d.Decision, peer)
 }
 
 // source chooses the peer from which a log is copied. The first preferred peer that has at least as much as this node
@@ -170,7 +170,7 @@ func (d *decision) reachable(peer string) bool {
 	if d.Peers.Alive[peer] {
 		return true
 	}
-	failover := d.Parts.Failover
+	failover := d.Facts.Failover
 	return failover != nil && failover.Choice != nil && failover.Choice.OffersLog(peer)
 }
 

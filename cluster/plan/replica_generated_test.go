@@ -50,7 +50,7 @@ func generatedTree(t *testing.T, tree *symlinktree.Tree, c *historytest.Cluster)
 
 // generated calls show for each replica of generated clusters, with copies of all logs: the tree, and the facts of its
 // marsd.
-func generated(t *testing.T, show func(c *historytest.Cluster, s *symlinktree.Snapshot, f Input) error) {
+func generated(t *testing.T, show func(c *historytest.Cluster, s *symlinktree.Snapshot, f Facts) error) {
 	for seed := uint64(1); seed <= *historySeeds; seed++ {
 		c := historytest.New(seed)
 		tree, err := symlinktree.Open(t.TempDir(), symlinktree.Options{Node: "a"})
@@ -72,7 +72,7 @@ func generated(t *testing.T, show func(c *historytest.Cluster, s *symlinktree.Sn
 				if m == c.Primary() || at.Log.Host == m {
 					continue
 				}
-				f := Input{Facts: Facts{Node: m, Mode: ModeReplaying, Size: 4096, Heard: true, Current: at.Log, Ingested: at.Offset, Alive: alive, Awaited: alive}}
+				f := Facts{Node: m, Mode: ModeReplaying, Size: 4096, Heard: true, Current: at.Log, Ingested: at.Offset, Alive: alive, Awaited: alive}
 				for log, size := range c.Logs() {
 					f.Logs = append(f.Logs, LogFact{Name: log, Size: size})
 				}
@@ -87,7 +87,7 @@ func generated(t *testing.T, show func(c *historytest.Cluster, s *symlinktree.Sn
 
 // TestDecideOnGeneratedHistories: each replica replays the history of the designated primary, and nothing else.
 func TestDecideOnGeneratedHistories(t *testing.T) {
-	generated(t, func(c *historytest.Cluster, s *symlinktree.Snapshot, f Input) error {
+	generated(t, func(c *historytest.Cluster, s *symlinktree.Snapshot, f Facts) error {
 		want, on := c.Way(f.Node, c.Primary())
 		got := ""
 		for _, a := range decide(s, historytest.Resource, f) {
@@ -115,7 +115,7 @@ func TestDecideOnGeneratedHistories(t *testing.T) {
 
 // TestMarsdAgreesWithMarsadm: marsd decides by the same relations and amounts that marsadm shows.
 func TestMarsdAgreesWithMarsadm(t *testing.T) {
-	generated(t, func(c *historytest.Cluster, s *symlinktree.Snapshot, f Input) error {
+	generated(t, func(c *historytest.Cluster, s *symlinktree.Snapshot, f Facts) error {
 		view := status.Context{Tree: s, Node: f.Node, Host: f.Node, Res: string(historytest.Resource), Logs: func(string) (list []logfile.Info) {
 			for _, l := range f.Logs {
 				list = append(list, logfile.Info{Name: l.Name, Size: l.Size})

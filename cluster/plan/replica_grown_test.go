@@ -19,10 +19,10 @@ func TestGrownElsewhere(t *testing.T) {
 		}
 		return m
 	}
-	big := func(f func(*Input)) func(*Input) {
-		return func(x *Input) { f(x); x.Size = 8192 }
+	big := func(f func(*Facts)) func(*Facts) {
+		return func(x *Facts) { f(x); x.Size = 8192 }
 	}
-	after := func(f *Input) { own(f); f.Recovered = true }
+	after := func(f *Facts) { own(f); f.Recovered = true }
 	for _, r := range []row{
 		{"resize first", tree(), leading, "resize to 8192"},
 		{"then the new part is complete", tree(), big(leading), "mark tail synced to 8192"},
@@ -31,7 +31,7 @@ func TestGrownElsewhere(t *testing.T) {
 		{"not while the end of its log is unknown", tree(), big(own), "recover up to log-000000002-b,50 force=false"},
 		{"not an invalidated replica", tree("syncstatus-b", "0"), big(after), "say:err-primary-inconsistent; replay true"},
 		{"not a replica that is being synced", tree("syncsource-b", "a"), big(after), "say:err-primary-inconsistent; replay true"},
-		{"not a replica in the log of another member", tree("replay-b", "log-000000001-a,100,0"), big(func(*Input) {}), "say:err-primary-inconsistent; stop-fetch"},
+		{"not a replica in the log of another member", tree("replay-b", "log-000000001-a,100,0"), big(func(*Facts) {}), "say:err-primary-inconsistent; stop-fetch"},
 	} {
 		t.Run(r.name, r.run)
 	}
@@ -98,8 +98,8 @@ func TestGrowByZeroes(t *testing.T) {
 	}
 	designated := []string{"primary", "b", "actual-a/is-primary", "0"}
 	primary := append([]string{"replay-b", "log-000000002-b,50,0", "version-000000002-b", version(2, "b", 50, v1)}, designated...)
-	zeroing := func(z ZeroingFact, more ...func(*Input)) func(*Input) {
-		return func(f *Input) {
+	zeroing := func(z ZeroingFact, more ...func(*Facts)) func(*Facts) {
+		return func(f *Facts) {
 			for _, change := range more {
 				change(f)
 			}
@@ -120,7 +120,7 @@ func TestGrowByZeroes(t *testing.T) {
 		{"a takeover waits for the new size", grown(designated...), nil, "say:inf-primary"},
 		{"not if zeroing is slow", grown(designated...), zeroing(ZeroingFact{Slow: true}), takesOver},
 		{"not if zeroing fails", grown(designated...), zeroing(failed), "say:err-resize; " + takesOver},
-		{"the log shows that the old primary had grown", tree(designated...), zeroing(ZeroingFact{Ready: 8192, ReplayWaits: true}, func(f *Input) { f.Ingested = 50 }),
+		{"the log shows that the old primary had grown", tree(designated...), zeroing(ZeroingFact{Ready: 8192, ReplayWaits: true}, func(f *Facts) { f.Ingested = 50 }),
 			"publish size 8192 zeroed=true; say:inf-primary"},
 		{"replay needs a part that cannot be zeroed", grown(designated...), zeroing(ZeroingFact{Failed: failed.Failed, ReplayWaits: true}), "say:err-resize; say:inf-primary"},
 		{"the smaller size of a split brain does not win", tree("size", "2048", "grow-to", "2048"), nil, "publish size 4096 zeroed=false"},

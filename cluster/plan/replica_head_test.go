@@ -16,11 +16,11 @@ func TestDecideFollowsTheHead(t *testing.T) {
 		return with(map[string]string{"primary": "c", "actual-a/is-primary": "", "actual-c/is-primary": "1", "replay-a": "log-000000001-a,100,0", "replay-b": "log-000000001-a,20,0",
 			"replay-c": "log-000000002-c,50,0", "version-000000001-c": fork, "version-000000002-c": two}, more...)
 	}
-	stands := func(at int64) func(f *Input) {
-		return func(f *Input) { f.Ingested, f.Fetch = at, nil }
+	stands := func(at int64) func(f *Facts) {
+		return func(f *Facts) { f.Ingested, f.Fetch = at, nil }
 	}
-	with2c := func(at int64) func(f *Input) {
-		return func(f *Input) {
+	with2c := func(at int64) func(f *Facts) {
+		return func(f *Facts) {
 			stands(at)(f)
 			f.Logs = append(f.Logs, LogFact{Name: log(2, "c"), Size: 50})
 		}

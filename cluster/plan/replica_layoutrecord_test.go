@@ -20,8 +20,8 @@ func TestLayoutRecords(t *testing.T) {
 		}
 		return m
 	}
-	atRecord := func(own, record string, zeroed int64) func(*Input) {
-		return func(f *Input) {
+	atRecord := func(own, record string, zeroed int64) func(*Facts) {
+		return func(f *Facts) {
 			f.LayoutRecord, f.Zeroing.Ready = volume.ParseRecord("layout:"+record), zeroed
 			if own != "" {
 				f.Layout, _ = volume.Parse(own)
@@ -33,14 +33,14 @@ func TestLayoutRecords(t *testing.T) {
 	grown := []string{"grown-by-zeroes", "4096,8192"}
 	primary := []string{"primary", "b", "actual-a/is-primary", "0", "replay-b", "log-000000002-b,50,0", "version-000000002-b", version(2, "b", 50, v1),
 		"syncstatus-b", "8192", "syncstatus-a", "4096", "actual-a/replica-size", "4096", "grown-by-zeroes", "4096,8192"}
-	grownPrimary := func(logged logfile.Position) func(*Input) {
-		return func(f *Input) { leading(f); f.Size, f.LayoutLogged = 8192, logged }
+	grownPrimary := func(logged logfile.Position) func(*Facts) {
+		return func(f *Facts) { leading(f); f.Size, f.LayoutLogged = 8192, logged }
 	}
 	for _, r := range []row{
 		{"a link only announces a volume", tree("4096", with), nil, ""},
 		{"the record adds it", tree("4096", with), atRecord("", with, 0), "reshape to " + with + " leads=false"},
 		{"but not before the link", tree("4096", "4096"), atRecord("", with, 0), ""},
-		{"the link counts if replay needs the new part", tree("4096", with), func(f *Input) { f.Zeroing.ReplayWaits = true }, "reshape to " + with + " leads=false"},
+		{"the link counts if replay needs the new part", tree("4096", with), func(f *Facts) { f.Zeroing.ReplayWaits = true }, "reshape to " + with + " leads=false"},
 		{"a replaced volume stays", tree(with, replaced, complete...), atRecord(with, "", 0), ""},
 		{"until its removal", tree(with, replaced, complete...), atRecord(with, "volumes=:4096+-:4096", 0), "reshape to volumes=:4096+-:4096 leads=false"},
 		{"a zeroed part waits for its record", tree("4096", "8192", grown...), atRecord("", "", 8192), ""},

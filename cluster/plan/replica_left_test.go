@@ -26,12 +26,12 @@ func TestDecideAfterMemberHasLeft(t *testing.T) {
 	trimmed := with(base, "data-c", symlinktree.Deleted, "primary", "b", "actual-a/is-primary", "0", "replay-a", "log-000000008-b,50,0", "replay-b", "log-000000008-b,0,50",
 		"version-000000001-a", "", "version-000000001-b", "", "version-000000007-a", seven, "version-000000007-b", seven, "version-000000008-a", eight, "version-000000008-b", eight,
 		"version-000000007-c", sevenC, "version-000000008-c", eightC, "version-000000009-c", version(9, "c", 7, eightC))
-	inEight := func(f *Input) {
+	inEight := func(f *Facts) {
 		idle(f)
 		f.Recovered, f.Current, f.Ingested, f.Logs = true, log(8, "b"), 50, []LogFact{{Name: log(8, "b"), Size: 50}}
 	}
-	unfetched := func(f *Input) { f.Fetch = nil }
-	inTwo := func(f *Input) {
+	unfetched := func(f *Facts) { f.Fetch = nil }
+	inTwo := func(f *Facts) {
 		f.Current, f.Ingested, f.Fetch = log(2, "c"), 50, nil
 		f.Logs = []LogFact{{Name: log(2, "c"), Size: 50}}
 	}
@@ -39,7 +39,7 @@ func TestDecideAfterMemberHasLeft(t *testing.T) {
 		{"while c is a member this is a split brain", left("data-c", "/c"), unfetched, "say:err-splitbrain-detected"},
 		{"the others continue", left(), unfetched, "fetch log-000000001-a from a"},
 		{"... also if c left at the very end", left(same...), nil, ""},
-		{"... and change to the next log", left("version-000000002-a", version(2, "a", 0, v1)), func(f *Input) {
+		{"... and change to the next log", left("version-000000002-a", version(2, "a", 0, v1)), func(f *Facts) {
 			f.Logs, f.Fetch = append(f.Logs, LogFact{Name: log(2, "a"), Size: 0}), nil
 		},
 			"fetch log-000000002-a from a; next log-000000002-a"},
@@ -56,7 +56,7 @@ func TestDecideAfterMemberHasLeft(t *testing.T) {
 		{"the primary begins a log, which ends the ambiguity", left("primary", "b", "replay-b", "log-000000002-b,50,0", "version-000000002-b", version(2, "b", 50, v1), "actual-b/is-primary", "1",
 			"actual-a/is-primary", "0", "version-000000001-c", v1, "version-000000002-c", "", "version-000000003-c", version(3, "c", 7, version(2, "b", 50, v1))), leading, "rotate log-000000003-b"},
 
-		{"the designated primary has copies of its logs: they count", left(append(same, "primary", "b", "version-000000001-a", version(1, "a", 120, ""))...), func(f *Input) {
+		{"the designated primary has copies of its logs: they count", left(append(same, "primary", "b", "version-000000001-a", version(1, "a", 120, ""))...), func(f *Facts) {
 			f.Fetch, f.Alive = nil, map[string]bool{}
 			f.Logs = append(f.Logs, LogFact{Name: log(2, "c"), Size: 50}, LogFact{Name: log(3, "c"), Size: 7})
 		}, "next log-000000002-c"},

@@ -74,7 +74,7 @@ func (d *decision) leastLogSize() int64 {
 
 // limitLog passes the fitting size on to the engine.
 func (d *decision) limitLog() {
-	inForce := d.Parts.LogLimit
+	inForce := d.Facts.LogLimit
 	if inForce == nil {
 		return
 	}
@@ -145,12 +145,12 @@ func (d *decision) purge() {
 	needs := history.NeededLogsOf(d.History)
 	var list []logfile.Name
 	for _, l := range d.Facts.Logs {
-		onDisk := l.Name.Seq < min(d.Facts.Current.Seq, d.Intent.Pos.Seq) // needs omits a copy for which no logs are kept
+		onDisk := l.Name.Seq < min(d.Facts.Current.Seq, d.Self.Pos.Seq) // needs omits a copy for which no logs are kept
 		if onDisk && !needs.Has(l.Name) && (primary || l.Name.Host != d.Facts.Node) {
 			list = append(list, l.Name)
 		}
 	}
-	list = DeletableLogs(d.Decision, list)
+	list = deletableLogs(d.Decision, list)
 	if len(list) > 0 {
 		d.Emit(Purge{Logs: list, Everywhere: primary})
 	}

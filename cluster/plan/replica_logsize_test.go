@@ -16,21 +16,21 @@ func TestLogSize(t *testing.T) {
 		rotate = "rotate log-000000003-b"
 		purge  = "purge 1 logs up to log-000000001-a everywhere=true"
 	)
-	written := func(mib int64, more ...func(*Input)) func(*Input) {
-		size := func(f *Input) {
+	written := func(mib int64, more ...func(*Facts)) func(*Facts) {
+		size := func(f *Facts) {
 			f.LogSize = mib << 20
 			f.RotateSize = DefaultRotateSize
 			f.Alive = map[string]bool{"a": true, "c": true}
 		}
-		return withSpace(level(0), append([]func(*Input){size}, more...)...)
+		return withSpace(level(0), append([]func(*Facts){size}, more...)...)
 	}
-	setting := func(mib int64) func(*Input) { return func(f *Input) { f.RotateSize = mib << 20 } }
-	limited := func(mib int64) func(*Input) {
-		return func(f *Input) { f.Parts.LogLimit = &LimitLog{Size: mib << 20} }
+	setting := func(mib int64) func(*Facts) { return func(f *Facts) { f.RotateSize = mib << 20 } }
+	limited := func(mib int64) func(*Facts) {
+		return func(f *Facts) { f.LogLimit = &LimitLog{Size: mib << 20} }
 	}
-	away := func(f *Input) { f.Alive = nil }
-	keepsMuch := func(f *Input) { f.Logs[0].Size = 4 << 30 }
-	rewinds := func(f *Input) {
+	away := func(f *Facts) { f.Alive = nil }
+	keepsMuch := func(f *Facts) { f.Logs[0].Size = 4 << 30 }
+	rewinds := func(f *Facts) {
 		f.Withheld = true
 		f.Exported = false
 	}
@@ -39,7 +39,7 @@ func TestLogSize(t *testing.T) {
 	short := withRoom(large, "c", 128, true)
 	behind := with(short, "replay-c", "log-000000001-a,50,0")
 	replayed := thirdLog("replay-a", "log-000000003-a,0,0", "replay-c", "log-000000003-a,0,0")
-	follows := func(f *Input) {
+	follows := func(f *Facts) {
 		inThirdLog(f)
 		f.Space.Level = 0
 		f.RotateSize = DefaultRotateSize

@@ -9,14 +9,14 @@ import (
 )
 
 // randomMember returns the facts of b with a role record, in any role and with any faults.
-func randomMember(rng *rand.Rand) Input {
+func randomMember(rng *rand.Rand) Facts {
 	oneIn := func(n int) bool { return rng.IntN(n) == 0 }
-	recovered := func(f *Input) { f.Recovered = true }
-	emptyLog := func(f *Input) {
+	recovered := func(f *Facts) { f.Recovered = true }
+	emptyLog := func(f *Facts) {
 		f.Ingested = 0
 		f.Logs[1].Size = 0
 	}
-	roles := []func(*Input){all(), detached, idle, own, all(own, recovered), all(own, emptyLog), damaged, leading}
+	roles := []func(*Facts){all(), detached, idle, own, all(own, recovered), all(own, emptyLog), damaged, leading}
 	f := caughtUpFacts()
 	roles[rng.IntN(len(roles))](&f)
 	if f.Mode == ModeLogging {
@@ -44,7 +44,7 @@ func randomMember(rng *rand.Rand) Input {
 		{Holder: "b", Phase: schema.RoleHeld},
 		{Holder: "b", Phase: schema.RoleClaimed, Term: 2, Former: "a", Takeovers: []schema.Takeover{{Term: 2, From: "a", To: "b"}}},
 	}
-	f.Parts.Failover = &FailoverFacts{
+	f.Failover = &FailoverFacts{
 		Record: records[rng.IntN(len(records))], MayPromote: oneIn(2), Alone: oneIn(2), FailoverWritten: oneIn(2),
 	}
 	return f
@@ -68,7 +68,7 @@ func TestPlansObeyRoleRecord(t *testing.T) {
 	for seed := range uint64(5000) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		f := randomMember(rng)
-		record := f.Parts.Failover
+		record := f.Failover
 		for _, a := range decide(trees[rng.IntN(len(trees))], "r0", f) {
 			permitted := true
 			switch a.(type) {

@@ -3,9 +3,9 @@ package plan
 import "mars/cluster/model/verifystate"
 
 // preliminaries are asked before the planners. The first action that one of them returns is the whole plan.
-var preliminaries = []func(*Decision) PreliminaryAction{
-	ReviewPreResync,
-	ChangeRoute,
+var preliminaries = []func(*Decision) preliminaryAction{
+	reviewPreResync,
+	changeRoute,
 }
 
 // A planner adds the actions of one subject to a decision. If it returns true, the later planners are skipped.
@@ -13,19 +13,19 @@ type replicaPlanner func(d *decision) (done bool)
 
 // planners lists the planners by their priority.
 var planners = []replicaPlanner{
-	feature(FollowPrimary),
+	feature(followPrimary),
 	always((*decision).refetchDamagedEnd),
-	feature(AddMissingFuse),
+	feature(addMissingFuse),
 	feature(planPreResync),
 	feature(PlanService),
-	feature(PlanRemote),
-	feature(RemoveUnwantedFuse),
-	feature(PrepareRewind),
-	feature(FollowRecord),
-	feature(ChooseRelay),
+	feature(planRemote),
+	feature(removeUnwantedFuse),
+	feature(prepareRewind),
+	feature(followRecord),
+	feature(chooseRelay),
 	always((*decision).reportHoldoff),
 	always((*decision).reportSpace),
-	feature(ReplaceFormerMember),
+	feature(replaceFormerMember),
 	always((*decision).reportRestored),
 	always((*decision).relink),
 	feature(planAbsence),
@@ -43,9 +43,9 @@ var planners = []replicaPlanner{
 
 // completions are asked after the planners, and are never skipped.
 var completions = []func(*Decision){
-	ChooseRecord,
-	SteerRequests,
-	SteerSyncMode,
+	chooseRecord,
+	steerRequests,
+	steerSyncMode,
 }
 
 // always returns a planner that never skips the later ones.
@@ -81,14 +81,14 @@ func (d *decision) run() {
 
 // shouldAttach reports whether this node has to have its disk open.
 func (d *decision) shouldAttach() bool {
-	isMember := d.Intent.Member && !d.Expelled && !d.Facts.Unconfirmed
-	return isMember && d.Intent.Attach && !d.Facts.Closing
+	isMember := d.Self.Member && !d.Expelled && !d.Facts.Unconfirmed
+	return isMember && d.Self.Attach && !d.Facts.Closing
 }
 
 // isEdited reports whether a scrub has proven an edit of the disk, and no resync is about to overwrite it.
 func (d *decision) isEdited() bool {
 	_, closes := verifystate.ClosingEdit(d.Tree, d.Res, d.Facts.Node)
-	return closes && d.Intent.Synced > 0
+	return closes && d.Self.Synced > 0
 }
 
 func (d *decision) shouldBePrimary() bool { return d.shouldAttach() && d.Primary == d.Facts.Node }
@@ -101,20 +101,20 @@ func (d *decision) reportHoldoff() {
 }
 
 func (d *decision) reportSpace() {
-	if d.Intent.Member {
+	if d.Self.Member {
 		d.spaceMessages()
 	}
 }
 
 func (d *decision) reportRestored() {
-	if d.Intent.Member && !d.Facts.Unconfirmed {
+	if d.Self.Member && !d.Facts.Unconfirmed {
 		d.sayRestored()
 	}
 }
 
 // relink publishes the deleted version links of this node again.
 func (d *decision) relink() {
-	if !d.Intent.Member || d.Facts.Mode == ModeDetached || d.Busy {
+	if !d.Self.Member || d.Facts.Mode == ModeDetached || d.Busy {
 		return
 	}
 	first := FirstSeq(d.Tree, d.Res, d.Facts.Node)
@@ -125,7 +125,7 @@ func (d *decision) relink() {
 
 // refetchDamagedEnd truncates a copy that a fetch could not continue. Otherwise the next fetch finds the damage again.
 func (d *decision) refetchDamagedEnd() {
-	end := d.Parts.DamagedEnd
+	end := d.Facts.DamagedEnd
 	if !end.Log.IsZero() && !d.Busy && d.Facts.Mode != ModeDetached {
 		d.Preempt(RefetchTail{Log: end.Log, At: end.Offset})
 	}
@@ -143,7 +143,7 @@ func (d *decision) rewriteUnsynced() (done bool) {
 
 // reportMembership tells why a member does not use its disk.
 func (d *decision) reportMembership() {
-	if !d.Intent.Member {
+	if !d.Self.Member {
 		return
 	}
 	switch {
@@ -155,17 +155,17 @@ func (d *decision) reportMembership() {
 	case d.Facts.Unconfirmed:
 		d.Say(ReasonUnconfirmed,
 			"%s does not use the disk %s for %s: it is not confirmed as the replica that other nodes know. "+
-				"marsadm why %s tells what to do", d.Facts.Node, d.Intent.Disk, d.Res, d.Res)
+				"marsadm why %s tells what to do", d.Facts.Node, d.Self.Disk, d.Res, d.Res)
 	}
 }
 
 // protectRecoveryWindow stops a replica if following the primary would destroy its protected recovery window.
 func (d *decision) protectRecoveryWindow() (done bool) {
-	threat := RecoveryWindowThreat(d.Decision)
+	threat := recoveryWindowThreat(d.Decision)
 	if threat == "" || !d.shouldAttach() {
 		return false
 	}
-	StandStill(d.Decision, threat)
+	standStill(d.Decision, threat)
 	if d.Facts.Mode == ModeDetached {
 		d.attach() // so that snapshots can be read
 	}
@@ -184,7 +184,7 @@ func (d *decision) changeVolumes() (done bool) {
 	if !d.shouldAttach() {
 		return false
 	}
-	if ReleaseWithdrawnDisk(d.Decision) {
+	if releaseWithdrawnDisk(d.Decision) {
 		return true
 	}
 	return d.Facts.Mode != ModeDetached && planResize(d.Decision)
@@ -203,11 +203,11 @@ func (d *decision) removeLeftoverDevice() (done bool) {
 
 // steerRole takes the engine one step toward the role that this node has to have.
 func (d *decision) steerRole() {
-	leftoverInUse := d.Device.HeldInUse && d.Intent.Member && !d.Facts.Closing
+	leftoverInUse := d.Device.HeldInUse && d.Self.Member && !d.Facts.Closing
 	usersAwaitExport := leftoverInUse && !d.Facts.Exported
 	switch {
 	case d.Facts.Mode == ModeLogging && !d.shouldBePrimary() && !usersAwaitExport:
-		StepDown(d.Decision, d)
+		stepDown(d.Decision, d)
 	case !d.shouldAttach() && !leftoverInUse:
 		if d.Facts.Mode != ModeDetached {
 			d.Transition(Detach{})
@@ -222,9 +222,9 @@ func (d *decision) steerRole() {
 		// After a crash the end of the node's own log has to be found first.
 		d.recover()
 	case leftoverInUse:
-		RemainPrimary(d.Decision, d)
+		remainPrimary(d.Decision, d)
 	case d.shouldBePrimary():
-		BecomePrimary(d.Decision, d)
+		becomePrimary(d.Decision, d)
 	default:
 		d.follow()
 	}

@@ -9,19 +9,19 @@ import (
 
 func TestPreResyncSnapshot(t *testing.T) {
 	type kept = PreResyncFacts
-	has := func(facts kept) func(*Input) {
-		return func(f *Input) {
+	has := func(facts kept) func(*Facts) {
+		return func(f *Facts) {
 			facts.DiskOpen = f.Mode != ModeDetached
-			f.Parts.PreResync = &facts
+			f.PreResync = &facts
 		}
 	}
 	consistent := has(kept{Ordered: true, Superseded: true})
 	restorable := has(kept{Ordered: true, Exists: true})
-	syncs := func(f *Input) { f.Syncing = "a" }
-	failed := func(step string) func(*Input) {
-		return func(f *Input) {
+	syncs := func(f *Facts) { f.Syncing = "a" }
+	failed := func(step string) func(*Facts) {
+		return func(f *Facts) {
 			f.Holdoff = step + " of r0: I/O error"
-			f.Parts.Step.Failed = step
+			f.Step.Failed = step
 		}
 	}
 	keep := map[string]string{"todo-b/kept-state": "keep", "todo-b/attach": "0"}
@@ -48,8 +48,8 @@ func TestPreResyncSnapshot(t *testing.T) {
 		{"another step has failed", restore, all(syncs, restorable, failed("rotate")), "stop-sync; stop-fetch; detach; say:err-transition"},
 		{"detach has failed", restore, all(syncs, restorable, failed("detach")), "say:err-transition"},
 		{"during a transition", restore, all(detached, restorable, inTransition), ""},
-		{"marsd stops", restore, all(detached, restorable, func(f *Input) { f.Closing = true }), ""},
-		{"protected past", restore, all(detached, restorable, func(f *Input) { f.Protected = true }), "drop order of kept state; attach"},
+		{"marsd stops", restore, all(detached, restorable, func(f *Facts) { f.Closing = true }), ""},
+		{"protected past", restore, all(detached, restorable, func(f *Facts) { f.Protected = true }), "drop order of kept state; attach"},
 		{"the state is lost", restore, all(detached, has(kept{Ordered: true})), "drop order of kept state; attach"},
 		{"unfinished restore", invalid, all(detached, has(kept{Unfinished: true, Exists: true})), "restore-state"},
 		{"that was tried", invalid, all(detached, has(kept{Exists: true})), "attach"},
@@ -58,10 +58,10 @@ func TestPreResyncSnapshot(t *testing.T) {
 
 func TestPreResyncSnapshotEnds(t *testing.T) {
 	type review = PreResyncReviewFacts
-	has := func(facts review) func(*Input) {
-		return func(f *Input) {
+	has := func(facts review) func(*Facts) {
+		return func(f *Facts) {
 			facts.DiskOpen = f.Mode != ModeDetached
-			f.Parts.PreResyncReview = &facts
+			f.PreResyncReview = &facts
 		}
 	}
 	parse := func(text string) volume.Layout {
@@ -72,7 +72,7 @@ func TestPreResyncSnapshotEnds(t *testing.T) {
 		return l
 	}
 	// syncs describes a replica that has only the disk of its first volume.
-	syncs := func(kept, now string) func(*Input) {
+	syncs := func(kept, now string) func(*Facts) {
 		return has(review{HasSnapshot: true, Exists: true, Size: parse(kept).Size(), PreResyncLayout: parse(kept), Layout: parse(now),
 			Disks: map[string]int64{volume.First: 4096}})
 	}
@@ -94,7 +94,7 @@ func TestPreResyncSnapshotEnds(t *testing.T) {
 		{"grown", nil, syncs("2048", "4096"), "end kept state: the device has grown by content that only the primary had"},
 		{"grown by zeroes", map[string]string{"grown-by-zeroes": "2048,4096"}, syncs("2048", "4096"), ""},
 		{"missing disk", nil, syncs(two, two), "end all snapshots: " + noDisk},
-		{"missing disk with retention", nil, all(syncs(two, two), func(f *Input) { f.Parts.PreResyncReview.RetainsRecoveryWindow = true }),
+		{"missing disk with retention", nil, all(syncs(two, two), func(f *Facts) { f.PreResyncReview.RetainsRecoveryWindow = true }),
 			"end kept state: " + noDisk},
 	})
 }

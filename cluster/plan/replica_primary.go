@@ -109,13 +109,13 @@ func (d *decision) unusedLog() logfile.Name {
 // this node is designated and the link give-up names the present position.
 func (d *decision) lossAccepted() bool {
 	here := logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}
-	return d.Forced || (d.Primary == d.Facts.Node && d.Intent.GiveUp == here.String())
+	return d.Forced || (d.Primary == d.Facts.Node && d.Self.GiveUp == here.String())
 }
 
 // Serve handles an actual primary that is designated or whose device is open.
 func (d *decision) Serve() {
-	if d.Primary == d.Facts.Node && TailUnmarked(d.Decision) { // only the designated primary declares the part by which the device has grown
-		d.Emit(MarkTailSynced{Size: d.Intent.Size})
+	if d.Primary == d.Facts.Node && tailUnmarked(d.Decision) { // only the designated primary declares the part by which the device has grown
+		d.Emit(MarkTailSynced{Size: d.Self.Size})
 	}
 	if d.handleEmergency() {
 		return
@@ -152,7 +152,7 @@ func (d *decision) Serve() {
 	}
 	_, asked := d.Facts.FindLog(next) // marsadm log-rotate creates an empty file
 	showsFork := d.History.Beside(cur) || d.hidesFork()
-	if asked || d.isLogLarge() || d.makeRoom() || showsFork || WantsRotation(d.Decision) {
+	if asked || d.isLogLarge() || d.makeRoom() || showsFork || wantsRotation(d.Decision) {
 		d.rotate(next)
 	}
 }

@@ -17,7 +17,7 @@ func (d *decision) needsRecovery() bool {
 
 // scanIsOutdated reports whether a member has more of this node's logs than a scan has found before its links arrived.
 func (d *decision) scanIsOutdated() bool {
-	if d.Parts.OwnLog == nil || !d.Parts.OwnLog.Provisional {
+	if d.Facts.OwnLog == nil || !d.Facts.OwnLog.Provisional {
 		return false
 	}
 	newest := d.withFetched(d.History.Newest(d.Facts.Node))
@@ -49,15 +49,15 @@ func (d *decision) recover() {
 	known := lists.Map(d.History.Own(d.Facts.Node), d.withFetched)
 	_, begun := d.OwnLogAfter(cur) // even if no member has a link of it
 	last := !begun && (len(known) == 0 || known[len(known)-1].Log.Seq <= cur.Seq)
-	empty := d.Intent.Pos.Min == 0 && d.Facts.SizeOf(cur) == 0 && d.History.Length(cur) == 0
+	empty := d.Self.Pos.Min == 0 && d.Facts.SizeOf(cur) == 0 && d.History.Length(cur) == 0
 	if empty && last {
 		// The log is empty: there is nothing to recover.
 		_, served := d.History.Lineage(cur)
 		switch {
 		case d.Device.HeldInUse:
-			RemainPrimary(d.Decision, d)
+			remainPrimary(d.Decision, d)
 		case d.Primary == d.Facts.Node:
-			BecomePrimary(d.Decision, d)
+			becomePrimary(d.Decision, d)
 		case served && d.Facts.Damage == nil:
 			d.recoverWithoutLoss(known) // a handover waits until this node has confirmed the end of its log
 		default:
@@ -70,7 +70,7 @@ func (d *decision) recover() {
 		d.recoverWithoutLoss(known)
 		return
 	}
-	accepted := d.Intent.GiveUp == dm.At.String()
+	accepted := d.Self.GiveUp == dm.At.String()
 	if accepted && !dm.Forced && !d.Busy {
 		d.Emit(Recover{Known: known, Force: true}) // the administrator waits for it: ignore Holdoff
 		return
@@ -95,7 +95,7 @@ func (d *decision) recoverWithoutLoss(known []logfile.Position) {
 	switch {
 	case !d.awaitsLengths():
 		d.Transition(Recover{Known: known})
-	case d.Parts.OwnLog.Torn:
+	case d.Facts.OwnLog.Torn:
 		d.Say(ReasonPrimary, "%s waits to hear from the other members before it cuts the unreadable end off its log of %s",
 			d.Facts.Node, d.Res)
 	default:
@@ -106,7 +106,7 @@ func (d *decision) recoverWithoutLoss(known []logfile.Position) {
 // awaitsLengths reports whether recovery has to wait for the version links of other members. A promotion waits as long
 // anyway, unless the block device has stayed in use.
 func (d *decision) awaitsLengths() bool {
-	scan := d.Parts.OwnLog
+	scan := d.Facts.OwnLog
 	if scan == nil || scan.Provisional || d.Peers.Heard {
 		return false
 	}

@@ -12,10 +12,10 @@ func TestRecoveryHearsMembers(t *testing.T) {
 		"version-000000002-b": version(2, "b", 50, first)}
 	longerCopy := maps.Clone(tree)
 	longerCopy["version-000000002-a"] = version(2, "b", 70, first)
-	found := func(scan OwnLogFacts) func(*Input) {
-		return func(f *Input) {
+	found := func(scan OwnLogFacts) func(*Facts) {
+		return func(f *Facts) {
 			own(f)
-			f.Parts.OwnLog = &scan
+			f.OwnLog = &scan
 			f.Recovered = scan.Provisional
 		}
 	}
@@ -23,9 +23,9 @@ func TestRecoveryHearsMembers(t *testing.T) {
 	intact := found(OwnLogFacts{Provisional: true})
 	torn := found(OwnLogFacts{Torn: true})
 	tornForLong := found(OwnLogFacts{Torn: true, TornForLong: true})
-	unheard := func(f *Input) { f.Heard = false }
-	inUse := func(f *Input) { f.Held, f.HeldInUse = true, true }
-	recovered := func(f *Input) { f.Recovered = true }
+	unheard := func(f *Facts) { f.Heard = false }
+	inUse := func(f *Facts) { f.Held, f.HeldInUse = true, true }
+	recovered := func(f *Facts) { f.Recovered = true }
 	runRows(t, []row{
 		{"heard", tree, unscanned, recovers},
 		{"unheard", tree, all(unscanned, unheard), "scan logs"},

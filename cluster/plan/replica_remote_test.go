@@ -17,7 +17,7 @@ type remoteFacts = RemoteFacts
 type remoteRow struct {
 	name   string
 	links  []string
-	facts  func(*Input)
+	facts  func(*Facts)
 	remote func(*remoteFacts)
 	want   string
 }
@@ -64,11 +64,11 @@ func (r remoteRow) run(t *testing.T) {
 	}
 	f := caughtUpFacts()
 	r.facts(&f)
-	f.Parts.Remote = facts
+	f.Remote = facts
 	row{want: r.want}.check(t, s, f)
 }
 
-func hasClient(f *Input) { f.OpenCount = 1 }
+func hasClient(f *Facts) { f.OpenCount = 1 }
 
 func TestLiveHandover(t *testing.T) {
 	ordered := []string{"live-handover", `{"to":"c"}`}
@@ -89,10 +89,10 @@ func TestLiveHandover(t *testing.T) {
 	stops := func(r *remoteFacts) { r.Stop.Wanted = true }
 	followsC := append([]string{"defaults/follow", "1"}, openedOnC...)
 	failsOver := []string{"defaults/auto-failover", `{"switch":"on"}`}
-	shutsDown := func(standbys ...schema.Standby) func(*Input) {
+	shutsDown := func(standbys ...schema.Standby) func(*Facts) {
 		record := schema.RoleRecord{Holder: "b", Phase: schema.RoleHeld, Standbys: standbys}
-		return all(leading, func(f *Input) {
-			f.Parts.Failover = &FailoverFacts{Record: record, ShutsDown: true}
+		return all(leading, func(f *Facts) {
+			f.Failover = &FailoverFacts{Record: record, ShutsDown: true}
 		})
 	}
 	standbyC := schema.Standby{Node: "c"}
@@ -109,7 +109,7 @@ func TestLiveHandover(t *testing.T) {
 		{"the next primary begins", handed, idle, nil, "start logging log-000000002-b"},
 
 		// Obstacles.
-		{"silent member", ordered, all(leading, func(f *Input) { f.Alive = nil }), nil, "fail handover: c is unreachable"},
+		{"silent member", ordered, all(leading, func(f *Facts) { f.Alive = nil }), nil, "fail handover: c is unreachable"},
 		{"refused", ordered, leading, func(r *remoteFacts) {
 			r.Live.Refusal = func(schema.LiveHandover) error { return errors.New("c syncs") }
 		}, "fail handover: c syncs"},
@@ -174,7 +174,7 @@ func TestReadOnlyAttachment(t *testing.T) {
 			block(r.Own)
 		}
 	}
-	leftover := all(leading, func(f *Input) { f.Held = true })
+	leftover := all(leading, func(f *Facts) { f.Held = true })
 	for _, r := range []remoteRow{
 		{"begins", open, leading, reader(true, writable), "serve opening; remake-block-device"},
 		{"begins under a user", open, leading, reader(false, writable), "serve opening"},
@@ -211,7 +211,7 @@ func TestAttachment(t *testing.T) {
 			"flush opening; claim-device"},
 		{"closing without the right", closing, leading, unusedAnd(func(o *OwnAttachment) { o.Writes = false }), "claim-device"},
 		{"closing and stale", closing, leading, unusedAnd(func(o *OwnAttachment) { o.Stale = true }), "close-device"},
-		{"marsd stops", open, all(leading, func(f *Input) { f.Closing = true }), nil, "leave"},
+		{"marsd stops", open, all(leading, func(f *Facts) { f.Closing = true }), nil, "leave"},
 		{"no log for a grant", nil, leading, func(r *remoteFacts) { r.WriterDue = true }, "inherit right"},
 		{"migration from a used device", migration, leading, nil, "count users for 6"},
 		{"migration from an unused device", migration, leading, noUsers, "claim-device"},

@@ -10,9 +10,9 @@ import (
 )
 
 // fencedBy gives the node a device, and the fence for a designation; 0: no fence.
-func fencedBy(order symlinktree.Stamp) func(*Input) {
-	return func(f *Input) {
-		f.Parts.Requests = &RequestFacts{Fence: failover.Fenced{Order: order}, HasDevice: true}
+func fencedBy(order symlinktree.Stamp) func(*Facts) {
+	return func(f *Facts) {
+		f.Requests = &RequestFacts{Fence: failover.Fenced{Order: order}, HasDevice: true}
 	}
 }
 
@@ -24,10 +24,10 @@ func TestRequests(t *testing.T) {
 		refused = "refuse clients: the primary is a"
 	)
 	serves := all(leading, fencedBy(0))
-	noDevice := func(f *Input) { f.Parts.Requests.HasDevice = false }
-	disklessClient := func(f *Input) { f.Parts.Remote = &remoteFacts{Own: &OwnAttachment{}} }
-	handsOver := func(f *Input) {
-		f.Parts.Remote = &remoteFacts{Live: LiveFacts{Running: &RunningHandover{}}}
+	noDevice := func(f *Facts) { f.Requests.HasDevice = false }
+	disklessClient := func(f *Facts) { f.Remote = &remoteFacts{Own: &OwnAttachment{}} }
+	handsOver := func(f *Facts) {
+		f.Remote = &remoteFacts{Live: LiveFacts{Running: &RunningHandover{}}}
 	}
 	runRows(t, []row{
 		{"primary", leadingTree(), serves, waits + "admit clients"},
@@ -35,10 +35,10 @@ func TestRequests(t *testing.T) {
 		{"a former member is", leadingTree("primary", "a", "data-a", symlinktree.Deleted), serves, fails + "redesignate; admit clients"},
 		{"opener", nil, all(fencedBy(0), disklessClient), fails + "admit clients"},
 		{"live handover", leadingTree(), all(serves, handsOver), fails + "cancel handover; admit clients"},
-		{"marsd stops", leadingTree(), all(serves, marsdStops, func(f *Input) { f.Busy = "demote" }), fails + "admit clients"},
-		{"it leaves the device", leadingTree(), all(serves, marsdStops, func(f *Input) { f.Busy = "leave" }), waits + "admit clients"},
+		{"marsd stops", leadingTree(), all(serves, marsdStops, func(f *Facts) { f.Busy = "demote" }), fails + "admit clients"},
+		{"it leaves the device", leadingTree(), all(serves, marsdStops, func(f *Facts) { f.Busy = "leave" }), waits + "admit clients"},
 		{"rewind", leadingTree(), all(serves, rewindWaits), waits + "close-device; refuse clients: the device is being rolled back"},
-		{"refused rewind", leadingTree(), all(serves, rewindWaits, func(f *Input) { f.Parts.Rewind.InUse = true }),
+		{"refused rewind", leadingTree(), all(serves, rewindWaits, func(f *Facts) { f.Rewind.InUse = true }),
 			waits + "refuse rewind; admit clients"},
 
 		{"the tree lacks the order of the fence", leadingTree(), all(leading, fencedBy(1<<62)), waits + fenced + "admit clients"},
@@ -51,17 +51,17 @@ func TestRequests(t *testing.T) {
 }
 
 func TestSyncMode(t *testing.T) {
-	promised := func(members int) func(*Input) {
-		return func(f *Input) {
-			f.Parts.SyncMode = &SyncModeFacts{Promise: schema.Promise{Members: members}}
+	promised := func(members int) func(*Facts) {
+		return func(f *Facts) {
+			f.SyncMode = &SyncModeFacts{Promise: schema.Promise{Members: members}}
 		}
 	}
 	primary := all(leading, promised(1))
-	leased := func(members int) func(*Input) {
-		return all(primary, func(f *Input) { f.Parts.SyncMode.LeasedMembers = members })
+	leased := func(members int) func(*Facts) {
+		return all(primary, func(f *Facts) { f.SyncMode.LeasedMembers = members })
 	}
-	record := func(r schema.RoleRecord) func(*Input) {
-		return all(primary, func(f *Input) { f.Parts.Failover = &FailoverFacts{Record: r, HasRules: true} })
+	record := func(r schema.RoleRecord) func(*Facts) {
+		return all(primary, func(f *Facts) { f.Failover = &FailoverFacts{Record: r, HasRules: true} })
 	}
 	alone := schema.RoleRecord{Holder: "b", Phase: schema.RoleHeld, Limits: schema.RoleLimits{Sync: 1, After: failover.DefaultAfter}}
 	held := alone
@@ -72,7 +72,7 @@ func TestSyncMode(t *testing.T) {
 	const counts = "flush awaits 1 members, report, confirm durably"
 	runRows(t, []row{
 		{"async", leadingTree(), primary, "flush awaits 0 members"},
-		{"before the device appears", manual, all(primary, func(f *Input) { f.Exported = false }), counts + "; export"},
+		{"before the device appears", manual, all(primary, func(f *Facts) { f.Exported = false }), counts + "; export"},
 		{"the promise outlasts the designation", leadingTree("primary", "a"), primary, "flush awaits 1 members; demote"},
 		{"a lease delays a weaker mode", leadingTree(), leased(1), "flush awaits 1 members"},
 		{"a lease delays fewer members", manual, leased(2), "flush awaits 2 members, report, confirm durably"},

@@ -10,18 +10,18 @@ import (
 
 type routeFacts = RouteFacts
 
-func routed(facts routeFacts) func(*Input) {
-	return func(f *Input) { f.Parts.Route = &facts }
+func routed(facts routeFacts) func(*Facts) {
+	return func(f *Facts) { f.Route = &facts }
 }
 
-func losesRecord(f *Input) { f.Deposed = true }
-func marsdStops(f *Input)  { f.Closing = true }
+func losesRecord(f *Facts) { f.Deposed = true }
+func marsdStops(f *Facts)  { f.Closing = true }
 
 func TestWriterLock(t *testing.T) {
 	closed := all(leading, routed(routeFacts{HasDevice: true}))
 	open := all(leading, routed(routeFacts{HasDevice: true, WriterLockOpen: true}))
 	handsOver := []string{"primary", "c"}
-	withheld := func(f *Input) { f.Withheld = true }
+	withheld := func(f *Facts) { f.Withheld = true }
 	noUsers := func(r *remoteFacts) { r.Unused = true }
 	for _, r := range []remoteRow{
 		{"a new primary", nil, all(closed, rotationDue), nil, "open gate"},
@@ -35,7 +35,7 @@ func TestWriterLock(t *testing.T) {
 		{"deposed", nil, all(open, losesRecord), nil, "close gate"},
 		{"fenced", nil, all(open, fencedBy(1)), nil, "close gate"},
 		{"before a rewind", nil, all(open, withheld), nil, "use engine"},
-		{"during a rewind", nil, all(open, withheld, func(f *Input) { f.Exported = false }), nil, "close gate"},
+		{"during a rewind", nil, all(open, withheld, func(f *Facts) { f.Exported = false }), nil, "close gate"},
 		{"no device has no hidden user", nil, all(leading, routed(routeFacts{})), noUsers, "forget users"},
 		{"a device can have one", nil, open, noUsers, "use engine"},
 	} {
@@ -45,7 +45,7 @@ func TestWriterLock(t *testing.T) {
 
 func TestRoute(t *testing.T) {
 	// primary gives the primary an open gate, a device, and further facts.
-	primary := func(facts routeFacts) func(*Input) {
+	primary := func(facts routeFacts) func(*Facts) {
 		facts.WriterLockOpen = true
 		facts.HasDevice = true
 		return all(leading, routed(facts))

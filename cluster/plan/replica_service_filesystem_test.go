@@ -49,7 +49,7 @@ func TestStartedServiceFollowsChanges(t *testing.T) {
 	differs := func(c *serviceCase) { c.SpecDiffers = true }
 	needsStop := func(c *serviceCase) { c.SpecNeedsStop = true }
 	mounted := func(c *serviceCase) { c.Mounted = true }
-	fuseUnwanted := func(c *serviceCase) { c.facts.Parts.FuseUnwanted = true }
+	fuseUnwanted := func(c *serviceCase) { c.facts.FuseUnwanted = true }
 	outgrown := func(point string) serviceChange {
 		return func(c *serviceCase) {
 			c.Spec.Volumes = []service.Volume{{Mount: schema.Mount{Path: point}}}

@@ -16,7 +16,7 @@ import (
 // serviceCase is the situation of b. At first it is primary, and has prepared a service that it has not started.
 type serviceCase struct {
 	ServiceFacts
-	facts   Input
+	facts   Facts
 	links   map[string]string
 	reports map[string]schema.ServiceReport // they answer the present keys and designation, unless they name others
 }
@@ -43,7 +43,7 @@ func planService(t *testing.T, changes ...serviceChange) (steps string, report s
 	for _, change := range changes {
 		change(&c)
 	}
-	c.facts.Parts.Service = &c.ServiceFacts
+	c.facts.Service = &c.ServiceFacts
 
 	s := c.snapshot(t)
 	report = schema.Service.Of("r0", "b").Get(s)
@@ -99,7 +99,7 @@ func linked(pairs ...string) serviceChange {
 	return func(c *serviceCase) { c.links = with(c.links, pairs...) }
 }
 
-func onNode(change func(*Input)) serviceChange {
+func onNode(change func(*Facts)) serviceChange {
 	return func(c *serviceCase) { change(&c.facts) }
 }
 
@@ -247,7 +247,7 @@ func TestServiceStops(t *testing.T) {
 		c.HeldAddress = netip.Prefix{}
 	}
 	succeeded := func(c *serviceCase) {
-		c.facts.Parts.Failover = &FailoverFacts{Record: schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld}}
+		c.facts.Failover = &FailoverFacts{Record: schema.RoleRecord{Holder: "a", Phase: schema.RoleHeld}}
 	}
 	keysRemoved := func(c *serviceCase) {
 		c.Spec = service.Local{}
@@ -311,7 +311,7 @@ func TestFailedServiceMoves(t *testing.T) {
 	failed := func(changes ...serviceChange) []serviceChange {
 		hasStandbys := func(c *serviceCase) {
 			record := schema.RoleRecord{Holder: "b", Phase: schema.RoleHeld, Standbys: []schema.Standby{{Node: "a"}, {Node: "c"}}}
-			c.facts.Parts.Failover = &FailoverFacts{Record: record}
+			c.facts.Failover = &FailoverFacts{Record: record}
 			c.reports = map[string]schema.ServiceReport{"a": {}, "b": {State: schema.ServiceFailed, Failure: "exit 1"}, "c": {}}
 		}
 		switchedOn := linked("defaults/auto-failover", `{"switch":"on"}`)
@@ -319,7 +319,7 @@ func TestFailedServiceMoves(t *testing.T) {
 	}
 	onlyAStandsBy := func(lagOfC time.Duration, to ...string) serviceChange {
 		return func(c *serviceCase) {
-			facts := c.facts.Parts.Failover
+			facts := c.facts.Failover
 			facts.Record.Standbys = facts.Record.Standbys[:1]
 			facts.Record.Limits.After = 5 * time.Second
 			facts.Choice = &RecordFacts{Members: []RecordMember{{Standby: schema.Standby{Node: "c"}, Reported: true, Lag: lagOfC}}}

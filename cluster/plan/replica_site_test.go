@@ -36,10 +36,10 @@ func endsAt(a, b, c int64) LogEnds {
 }
 
 // fetchesFrom returns the facts of b with a subscription at peer; none if that is empty.
-func fetchesFrom(peer string, site SiteFacts) func(*Input) {
-	return func(f *Input) {
+func fetchesFrom(peer string, site SiteFacts) func(*Facts) {
+	return func(f *Facts) {
 		site.Now = endsAt(100, 100, 100)
-		f.Parts.Site = &site
+		f.Site = &site
 		f.Fetch.Peer = peer
 		if peer == "" {
 			f.Fetch = nil
@@ -60,7 +60,7 @@ func TestRelay(t *testing.T) {
 	besidePrimary := relayed("sync-mode", symlinktree.SyncMode{Members: 1}.String(),
 		"data-d", "/d", "syncstatus-d", "4096", "replay-d", base["replay-b"], "todo-d/connect", "1", "actual-d/is-attached", "1",
 		"../ips/ip-d", "192.0.2.1", "../actual-d/buildtag", "new", "../actual-d/pool-p", poolAt("east"))
-	withD := func(f *Input) {
+	withD := func(f *Facts) {
 		viaC(f)
 		f.Alive["d"] = true
 	}

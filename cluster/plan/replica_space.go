@@ -101,7 +101,7 @@ func (d *decision) logAfterGap() logfile.Name {
 func (d *decision) keptFor() string {
 	for _, m := range history.NeededLogsOf(d.History).List {
 		if slices.ContainsFunc(d.Facts.Logs, func(l LogFact) bool {
-			return m.Has(l.Name) && l.Name.Seq < d.Intent.Pos.Seq
+			return m.Has(l.Name) && l.Name.Seq < d.Self.Pos.Seq
 		}) {
 			return fmt.Sprintf("; logs from %d on are kept for %s, which is behind (if it is gone for good: "+
 				"marsadm leave-resource %s --host=%s --force)", m.From, m.Member, d.Res, m.Member)
@@ -123,7 +123,7 @@ func (d *decision) laterGap() (host string, found bool) {
 // reportGap reports that replay cannot cross a gap: only a full resync helps.
 func (d *decision) reportGap() (found bool) {
 	h, found := d.laterGap()
-	syncsFromIt := d.Intent.Synced < d.Intent.Size && d.ConsistentSize == 0 && h == d.Primary
+	syncsFromIt := d.Self.Synced < d.Self.Size && d.ConsistentSize == 0 && h == d.Primary
 	if !found || syncsFromIt {
 		return found // its full resync starts over: see startOver
 	}

@@ -3,10 +3,10 @@ package plan
 import "testing"
 
 func TestDecideStartsOver(t *testing.T) {
-	noFetch := func(f *Input) { f.Fetch = nil }
+	noFetch := func(f *Facts) { f.Fetch = nil }
 	for _, r := range []row{
 		{"an incomplete replica begins after the gap", linksAfterGap(), noFetch, "start over at log-000000015-a of a"},
-		{"stop everything that uses the disk first", linksAfterGap(), func(f *Input) { f.Syncing = "a" }, "stop-fetch; stop-sync"},
+		{"stop everything that uses the disk first", linksAfterGap(), func(f *Facts) { f.Syncing = "a" }, "stop-fetch; stop-sync"},
 		{"not while the source is in emergency mode", linksAfterGap("actual-a/is-emergency", "1", "syncstatus-b", "0"), noFetch, "say:inf-sync-start"},
 		{"complete, and the sync end is after the gap", linksAfterGap("syncstatus-b", "4096", "syncpos-b", "log-000000015-a,5,0"), noFetch, "start over at log-000000015-a of a"},
 		{"... or before it, where it can be reached", linksAfterGap("syncstatus-b", "4096", "syncpos-b", "log-000000001-a,90,0"), noFetch, "say:err-log-not-contiguous"},

@@ -12,13 +12,13 @@ import (
 // sync starts or stops the initial sync or resync.
 func (d *decision) sync() {
 	src := d.Primary
-	if from := InvalidTailStart(d.Decision); from < d.Intent.Synced {
+	if from := invalidTailStart(d.Decision); from < d.Self.Synced {
 		d.StopSync()
 		d.Emit(InvalidateTail{From: from})
 		return
 	}
-	lost := d.sourceDiverged && AwaitingSyncEnd(&d.Intent) && d.Intent.Synced > d.ConsistentSize
-	if lost || d.Intent.Synced >= SyncLimit(d.Decision) {
+	lost := d.sourceDiverged && AwaitingSyncEnd(&d.Self) && d.Self.Synced > d.ConsistentSize
+	if lost || d.Self.Synced >= syncLimit(d.Decision) {
 		d.StopSync()
 		if lost {
 			d.Emit(RestartSync{}) // replay cannot reach the sync end any more, only positions with higher numbers in another history
@@ -31,7 +31,7 @@ func (d *decision) sync() {
 		if d.ConsistentSize > 0 {
 			return // like a consistent replica, it stays as it is
 		}
-		if d.Intent.Synced > 0 && d.Facts.Syncing == "" {
+		if d.Self.Synced > 0 && d.Facts.Syncing == "" {
 			d.Emit(RestartSync{})
 		}
 		if d.SyncOn {
@@ -66,7 +66,7 @@ func (d *decision) sync() {
 	case d.Facts.Syncing != src:
 		d.Emit(StopSync{})
 	case d.Facts.SyncStalled:
-		d.Say(ReasonSyncStalled, "full resync of %s from %s makes no progress at %d of %d bytes", d.Res, src, d.Intent.Synced, d.Intent.Size)
+		d.Say(ReasonSyncStalled, "full resync of %s from %s makes no progress at %d of %d bytes", d.Res, src, d.Self.Synced, d.Self.Size)
 	}
 }
 
@@ -75,8 +75,8 @@ func (d *decision) sync() {
 func (d *decision) startOver() (done bool) {
 	src := d.Primary
 	rel := d.History.Relate(d.Facts.Node, src)
-	endsAfterGap := AwaitingSyncEnd(&d.Intent) && d.Intent.SyncPos.Seq > rel.Gap.Log.Seq
-	incomplete := d.Intent.Synced < d.Intent.Size || endsAfterGap
+	endsAfterGap := AwaitingSyncEnd(&d.Self) && d.Self.SyncPos.Seq > rel.Gap.Log.Seq
+	incomplete := d.Self.Synced < d.Self.Size || endsAfterGap
 	if rel.Kind != history.BeforeGap || !incomplete || d.ConsistentSize > 0 || d.syncObstacle() != "" {
 		return false
 	}
@@ -92,12 +92,12 @@ func (d *decision) startOver() (done bool) {
 // copyOrigin returns a position in the history from which this disk was copied. At a fork before it, replay
 // follows that history. diverged: the history of the primary does not contain all that was copied.
 func (d *decision) copyOrigin() (place logfile.Position, diverged bool) {
-	consistent := d.Intent.Consistent()
-	end := SyncEnd(&d.Intent)
-	p := d.Intent.Primary
+	consistent := d.Self.Consistent()
+	end := SyncEnd(&d.Self)
+	p := d.Self.Primary
 	isPrimary := p != d.Facts.Node && d.IsPrimary(p)
-	diverged = d.Intent.SyncPosOK && isPrimary && d.History.HasLeft(p, end)
-	if d.Intent.SyncPosOK && (consistent || !diverged) {
+	diverged = d.Self.SyncPosOK && isPrimary && d.History.HasLeft(p, end)
+	if d.Self.SyncPosOK && (consistent || !diverged) {
 		place = end
 	}
 	if last := d.History.Newest(p).Log; !consistent && isPrimary && last.Seq >= d.Facts.Current.Seq && !last.IsZero() {
@@ -111,8 +111,8 @@ func (d *decision) copyOrigin() (place logfile.Position, diverged bool) {
 // wouldMissSyncEnd reports whether next is not known to lead to the sync end, and publishes a message. Positions are
 // compared by log number, and logs of another branch have numbers, too.
 func (d *decision) wouldMissSyncEnd(next logfile.Name) (missed bool) {
-	end := SyncEnd(&d.Intent)
-	if !AwaitingSyncEnd(&d.Intent) || d.Intent.Synced == 0 {
+	end := SyncEnd(&d.Self)
+	if !AwaitingSyncEnd(&d.Self) || d.Self.Synced == 0 {
 		return false
 	}
 	if d.sourceDiverged {
@@ -128,9 +128,9 @@ func (d *decision) wouldMissSyncEnd(next logfile.Name) (missed bool) {
 }
 
 func (d *decision) syncObstacle() string {
-	in := d.Intent
+	in := d.Self
 	in.Primary = d.Primary
-	if why := SyncObstacle(d.Tree, d.Res, in, d.Facts.Node, d.Peers.Alive); why != "" || !SourceHasOtherVolumes(d.Decision) {
+	if why := SyncObstacle(d.Tree, d.Res, in, d.Facts.Node, d.Peers.Alive); why != "" || !sourceHasOtherVolumes(d.Decision) {
 		return why
 	}
 	return d.Primary + " has other volumes"

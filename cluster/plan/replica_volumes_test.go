@@ -20,8 +20,8 @@ func TestVolumes(t *testing.T) {
 		return m
 	}
 	// engine gives the engine a layout. disks are its further volumes that have a disk.
-	engine := func(layout string, role func(*Input), disks ...string) func(*Input) {
-		return func(f *Input) {
+	engine := func(layout string, role func(*Facts), disks ...string) func(*Facts) {
+		return func(f *Facts) {
 			if role != nil {
 				role(f)
 			}
@@ -51,7 +51,7 @@ func TestVolumes(t *testing.T) {
 		{"it replays the log of a dead primary that had a removed volume", tree(without, without, "syncstatus-b", "8192", "actual-a/replica-size", with),
 			engine(without, nil), ""},
 		{"a new volume is never growth by zeroes", tree("4096", with, "grown-by-zeroes", "4096,8192"),
-			func(f *Input) { f.Zeroing.ReplayWaits = true }, "reshape to " + with + " leads=false"},
+			func(f *Facts) { f.Zeroing.ReplayWaits = true }, "reshape to " + with + " leads=false"},
 		{"a source that is left of a finished sync means nothing", tree(with, with, append(append(complete, designated...), "syncsource-b", "a")...),
 			engine(with, nil, "wal"), "stop-fetch; replay false"},
 		{"no handover to a member that has a hole for a volume", tree(without, with, append(designated, "syncstatus-b", "8192")...), engine(without, nil),

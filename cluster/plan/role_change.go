@@ -12,32 +12,32 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides which member has to be primary, and when a node is promoted or demoted.
+// The code in role*.go decides which member has to be primary, and when a node is promoted or demoted.
 
-// RoleLogs adds the steps on the logs that a change of the primary role needs to the same decision.
-type RoleLogs interface {
+// roleLogs adds the steps on the logs that a change of the primary role needs to the same decision.
+type roleLogs interface {
 	CatchUp()                          // continues fetch and replay
 	AwaitEndOfHistory() (reached bool) // replays the logs that follow the current one
 	StartOwnLog()                      // stops replay, and makes the node actual primary
 	Serve()                            // looks after the log and the device of an actual primary
 }
 
-// BecomePrimary handles a designated node that is not primary yet. It reports every reason to wait.
-func BecomePrimary(d *Decision, logs RoleLogs) {
+// becomePrimary handles a designated node that is not primary yet. It reports every reason to wait.
+func becomePrimary(d *Decision, logs roleLogs) {
 	cur := d.Facts.Current
 	if awaitsNews(d) {
 		return
 	}
 	d.StopSync()
-	if TailUnmarked(d) {
-		d.Emit(MarkTailSynced{Size: d.Intent.Size})
+	if tailUnmarked(d) {
+		d.Emit(MarkTailSynced{Size: d.Self.Size})
 		return
 	}
-	if VolumesForbidPrimary(d) {
+	if volumesForbidPrimary(d) {
 		logs.CatchUp()
 		return
 	}
-	if !d.Intent.Consistent() && d.ConsistentSize == 0 {
+	if !d.Self.Consistent() && d.ConsistentSize == 0 {
 		reportInconsistent(d, logs)
 		return
 	}
@@ -45,7 +45,7 @@ func BecomePrimary(d *Decision, logs RoleLogs) {
 		logs.CatchUp()
 		return
 	}
-	if GrowthUnannounced(d) {
+	if growthUnannounced(d) {
 		if d.Forced {
 			d.StopFetch()
 			d.Transition(GiveUpTail{Log: cur, At: d.Facts.Ingested})
@@ -54,7 +54,7 @@ func BecomePrimary(d *Decision, logs RoleLogs) {
 		d.Say(message.KeyPrimary, "%s has grown in %s, and the links about that have not reached %s; "+
 			"marsadm pause-fetch %s; marsadm primary --force %s discards the writes after it", d.Res, cur, d.Facts.Node, d.Res, d.Res)
 	}
-	if AwaitsSize(d) {
+	if awaitsSize(d) {
 		logs.CatchUp()
 		return
 	}
@@ -77,7 +77,7 @@ func BecomePrimary(d *Decision, logs RoleLogs) {
 		return
 	}
 	d.StopFetch()
-	if !TakePrepared(d) && !LeadWithOwnVolumes(d) {
+	if !takePrepared(d) && !leadWithOwnVolumes(d) {
 		logs.StartOwnLog()
 	}
 }
@@ -96,7 +96,7 @@ func awaitsNews(d *Decision) bool {
 		d.Say(message.KeyPrimary, "waiting to hear from the other members before %s becomes primary of %s", d.Facts.Node, d.Res)
 		return true
 	}
-	if unheard := d.Parts.UnheardSuccessors; len(unheard) > 0 && !needsLease(d) {
+	if unheard := d.Facts.UnheardSuccessors; len(unheard) > 0 && !needsLease(d) {
 		names := wording.List(unheard)
 		d.Explain(message.KeyPrimary, message.AwaitsContact.With(message.Members, names),
 			"%s waits before it becomes primary of %s: it has not heard from %s, which can have been promoted meanwhile",
@@ -113,14 +113,14 @@ func awaitsNews(d *Decision) bool {
 
 // needsLease reports whether this node becomes primary only with a lease, which proves that no other member was promoted.
 func needsLease(d *Decision) bool {
-	return d.Parts.Failover != nil && d.Parts.Failover.Record.Active()
+	return d.Facts.Failover != nil && d.Facts.Failover.Record.Active()
 }
 
 // reportInconsistent lets an inconsistent replica catch up, and tells if that cannot make it consistent.
-func reportInconsistent(d *Decision, logs RoleLogs) {
-	if d.Intent.Synced < d.Intent.Size {
+func reportInconsistent(d *Decision, logs roleLogs) {
+	if d.Self.Synced < d.Self.Size {
 		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: only %d of %d bytes of its disk are a copy of the device; %s",
-			d.Facts.Node, d.Res, d.Intent.Synced, d.Intent.Size, incompleteAdvice(d))
+			d.Facts.Node, d.Res, d.Self.Synced, d.Self.Size, incompleteAdvice(d))
 		logs.CatchUp()
 		return
 	}
@@ -128,13 +128,13 @@ func reportInconsistent(d *Decision, logs RoleLogs) {
 	if !caughtUp(d) {
 		return
 	}
-	if !d.Intent.SyncPosOK {
+	if !d.Self.SyncPosOK {
 		d.Say(message.KeyInconsistent, "%s cannot become primary of %s: %v",
 			d.Facts.Node, d.Res, member.Read(d.Tree, d.Res, d.Facts.Node).Unsynced())
 		return
 	}
 	d.Say(message.KeyInconsistent, "%s cannot become primary of %s: its replay is at %s, but must reach %s to complete its resync",
-		d.Facts.Node, d.Res, d.Intent.Pos, d.Intent.SyncPos)
+		d.Facts.Node, d.Res, d.Self.Pos, d.Self.SyncPos)
 }
 
 // awaitsMembers reports whether another member is primary, can still become that, or has not handed the primary role
@@ -165,17 +165,17 @@ func hasUnreadableTail(d *Decision) bool {
 	return d.TornAt > 0 || damaged || d.Facts.RefusedLog == cur
 }
 
-// RemainPrimary handles a node that was primary when marsd ended, and whose block device has stayed open since. It
+// remainPrimary handles a node that was primary when marsd ended, and whose block device has stayed open since. It
 // remains primary until clients close the device, as without the restart, even if another member was designated
 // meanwhile. New writes then belong to the branch of this node.
-func RemainPrimary(d *Decision, logs RoleLogs) {
+func remainPrimary(d *Decision, logs roleLogs) {
 	d.StopFetch()
 	d.StopSync()
-	if !d.Intent.Consistent() && (d.ConsistentSize == 0 || d.ConsistentSize < d.Facts.Size) {
+	if !d.Self.Consistent() && (d.ConsistentSize == 0 || d.ConsistentSize < d.Facts.Size) {
 		d.Say(message.KeyInconsistent,
 			"the block device of %s is in use on %s, but its disk is not consistent any more (synced %d of %d bytes): "+
 				"its users wait until --nbd-dead-timeout ends, or with ublk until marsd drop-device; umount it",
-			d.Res, d.Facts.Node, d.Intent.Synced, d.Intent.Size)
+			d.Res, d.Facts.Node, d.Self.Synced, d.Self.Size)
 		return
 	}
 	if d.Primary != d.Facts.Node {
@@ -220,12 +220,12 @@ func caughtUp(d *Decision) bool {
 	return d.Forced || d.Facts.Ingested >= d.History.Length(cur)
 }
 
-// StepDown handles an actual primary that is not designated any more, or has to detach. It serves the device while
+// stepDown handles an actual primary that is not designated any more, or has to detach. It serves the device while
 // clients have it open. If marsd stops, it does not wait for clients: the log has all acknowledged writes.
-func StepDown(d *Decision, logs RoleLogs) {
+func stepDown(d *Decision, logs roleLogs) {
 	if d.ServiceHoldsRole {
 		d.Say(message.KeyPrimary, "%s remains primary of %s until its service has stopped", d.Facts.Node, d.Res)
-		if d.Intent.Member && !d.Facts.Closing {
+		if d.Self.Member && !d.Facts.Closing {
 			logs.Serve()
 		}
 		return
@@ -233,16 +233,16 @@ func StepDown(d *Decision, logs RoleLogs) {
 	if d.Device.OpenCount > 0 && !d.Facts.Closing {
 		d.Say(message.KeyPrimary, "%s remains primary of %s: its device has %d open connection(s); close them (umount, disconnect) to let it go",
 			d.Facts.Node, d.Res, d.Device.OpenCount)
-		if d.Intent.Member {
+		if d.Self.Member {
 			logs.Serve()
 		}
 		return
 	}
-	if !d.Intent.Member {
+	if !d.Self.Member {
 		d.Transition(Detach{}) // a former member publishes nothing, so it cannot complete a demotion
 		return
 	}
-	if d.Facts.Current.Seq >= logfile.MaxSeq && d.Intent.Attach && !d.Facts.Closing {
+	if d.Facts.Current.Seq >= logfile.MaxSeq && d.Self.Attach && !d.Facts.Closing {
 		d.Say(message.KeyPrimary, "%s remains primary of %s: no other member can begin a log, "+
 			"because the log numbers are used up; let its disk become a resource of another name", d.Facts.Node, d.Res)
 		logs.Serve()

@@ -38,11 +38,11 @@ func passesOver(d *Decision, m string) bool {
 	return d.Forced && (!d.FetchOn || m == d.Facts.Current.Host)
 }
 
-// Designated returns the member that has to be primary. If that has left the resource or is a backup node, it is this
+// designated returns the member that has to be primary. If that has left the resource or is a backup node, it is this
 // node if it is the only actual primary, else no member.
-func Designated(d *Decision) string {
-	staysMember := d.Intent.Member && !d.Expelled && !d.Facts.Closing
-	switch p := d.Intent.Primary; {
+func designated(d *Decision) string {
+	staysMember := d.Self.Member && !d.Expelled && !d.Facts.Closing
+	switch p := d.Self.Primary; {
 	case d.Facts.Deposed:
 		return ""
 	case p == "" || (!HasLeft(d.Tree, d.Res, p) && !trust.IsBackup(d.Tree, p)):
@@ -53,17 +53,17 @@ func Designated(d *Decision) string {
 	return ""
 }
 
-// ReplaceFormerMember handles a primary link that names a former member.
-func ReplaceFormerMember(d *Decision) {
+// replaceFormerMember handles a primary link that names a former member.
+func replaceFormerMember(d *Decision) {
 	switch {
-	case d.Primary == d.Intent.Primary, d.Facts.Deposed:
+	case d.Primary == d.Self.Primary, d.Facts.Deposed:
 	case d.Primary != "":
 		d.Emit(Redesignate{})
-	case d.Intent.Member && trust.IsBackup(d.Tree, d.Intent.Primary):
-		d.Say(message.KeyPrimary, "the backup node %s cannot be primary: marsadm primary %s on a member", d.Intent.Primary, d.Res)
-	case d.Intent.Member:
+	case d.Self.Member && trust.IsBackup(d.Tree, d.Self.Primary):
+		d.Say(message.KeyPrimary, "the backup node %s cannot be primary: marsadm primary %s on a member", d.Self.Primary, d.Res)
+	case d.Self.Member:
 		d.Say(message.KeyPrimary, "%s is the designated primary of %s and no member any more: "+
-			"marsadm primary %s on the node that you want as primary", d.Intent.Primary, d.Res, d.Res)
+			"marsadm primary %s on the node that you want as primary", d.Self.Primary, d.Res, d.Res)
 	}
 }
 
@@ -101,7 +101,7 @@ func memberWithOldDesignation(d *Decision) string {
 // fenced. That designation can be the first link of a forced failover. Its later links, of which accept-loss is the
 // last, tell which clients may continue.
 func memberInPossibleFailover(d *Decision) string {
-	if !d.Parts.RecentDesignation || d.Forced || byLiveHandover(d) {
+	if !d.Facts.RecentDesignation || d.Forced || byLiveHandover(d) {
 		return ""
 	}
 	designated := schema.Primary.Of(d.Res).Read(d.Tree).Stamp

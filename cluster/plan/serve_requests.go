@@ -8,7 +8,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides which clients a node admits, and what their requests wait for.
+// The code in serve*.go decides which clients a node admits, and what their requests wait for.
 
 // The actions on clients and their requests.
 type (
@@ -36,9 +36,9 @@ func (a ReserveDevice) String() string {
 	return "refuse clients: " + a.Reason
 }
 
-// SteerRequests completes a plan with the rules for clients that apply after its other actions.
-func SteerRequests(d *Decision) {
-	if d.Parts.Requests == nil {
+// steerRequests completes a plan with the rules for clients that apply after its other actions.
+func steerRequests(d *Decision) {
+	if d.Facts.Requests == nil {
 		return
 	}
 	d.EmitFirst(WaitForDisk{On: waitsForDisk(d)}) // a transition can wait for the requests
@@ -49,20 +49,20 @@ func SteerRequests(d *Decision) {
 // waitsForDisk lets requests wait for a failed disk, unless they would keep this node from being demoted, or marsd from
 // stopping. The requests of a device with a known user get no error at a stop: it is left to the next marsd.
 func waitsForDisk(d *Decision) bool {
-	designated := d.Intent.Primary == d.Facts.Node
+	designated := d.Self.Primary == d.Facts.Node
 	deviceEnds := d.Facts.Closing && d.Facts.Busy == Demote{}.String()
-	handsOver := d.Parts.Remote != nil && d.Parts.Remote.Live.Running != nil
+	handsOver := d.Facts.Remote != nil && d.Facts.Remote.Live.Running != nil
 	return designated && !handsOver && !deviceEnds
 }
 
 // steerFence lifts the fence when this node is designated again, or has become an ordinary secondary.
 func steerFence(d *Decision) {
-	if !d.Parts.Fenced() {
+	if !d.Facts.Fenced() {
 		return
 	}
-	fence := d.Parts.Requests.Fence
+	fence := d.Facts.Requests.Fence
 	order := schema.Primary.Of(d.Res).Read(d.Tree)
-	hasOwnDevice := d.Parts.Requests.HasDevice && !staysDisklessClient(d)
+	hasOwnDevice := d.Facts.Requests.HasDevice && !staysDisklessClient(d)
 	demoted := d.Facts.Mode != ModeLogging && d.Facts.Busy == "" && !hasOwnDevice
 	if order.Stamp >= fence.Order && (order.V == d.Facts.Node || demoted) {
 		d.Emit(LiftFence{Order: order.Stamp})
@@ -80,7 +80,7 @@ func refusal(d *Decision) string {
 	switch {
 	case otherDesignated && !staysDisklessClient(d):
 		return "the primary is " + primary
-	case d.Parts.Rewind.Wanted && !Plans[RefuseRewind](d):
+	case d.Facts.Rewind.Wanted && !plans[RefuseRewind](d):
 		return RewindReason
 	}
 	return ""
@@ -88,6 +88,6 @@ func refusal(d *Decision) string {
 
 // staysDisklessClient reports whether the devices of this node belong to a remote attachment after the plan.
 func staysDisklessClient(d *Decision) bool {
-	isDisklessClient := d.Parts.Remote != nil && d.Parts.Remote.Own != nil
-	return isDisklessClient && !Plans[EndAttachment](d)
+	isDisklessClient := d.Facts.Remote != nil && d.Facts.Remote.Own != nil
+	return isDisklessClient && !plans[EndAttachment](d)
 }

@@ -56,10 +56,10 @@ func (a SetSyncMode) String() string {
 
 func (LiftRules) String() string { return "lift rules" }
 
-// SteerSyncMode completes a plan. SetSyncMode is its first action: the engine has to count the members before a device
+// steerSyncMode completes a plan. SetSyncMode is its first action: the engine has to count the members before a device
 // appears, before the role record drops its standbys, and before the fencing enforcer stops waiting for them.
-func SteerSyncMode(d *Decision) {
-	if d.Parts.SyncMode == nil {
+func steerSyncMode(d *Decision) {
+	if d.Facts.SyncMode == nil {
 		return
 	}
 	if hasObsoleteRules(d) {
@@ -76,11 +76,11 @@ func SteerSyncMode(d *Decision) {
 
 // awaitsStandbys reports whether the role record makes a FLUSH wait for standbys. It can tell that before the links do.
 func awaitsStandbys(d *Decision) bool {
-	return d.Parts.Failover != nil && d.Parts.Failover.Record.Limits.Sync > 0
+	return d.Facts.Failover != nil && d.Facts.Failover.Record.Limits.Sync > 0
 }
 
 func hasObsoleteRules(d *Decision) bool {
-	failover := d.Parts.Failover
+	failover := d.Facts.Failover
 	return failover != nil && failover.HasRules && !failover.Record.Active() && !d.Facts.Deposed
 }
 
@@ -89,8 +89,8 @@ func hasObsoleteRules(d *Decision) bool {
 func keepPromise(d *Decision) SetSyncMode {
 	set := SetSyncMode{Mode: schema.SyncMode.Of(d.Res).Get(d.Tree)}
 	if mayAnswerFlush(d) {
-		set.Mode, set.Promise = failover.ModeOf(d.Tree, d.Res, d.Facts.Node, d.Parts.SyncMode.Promise)
-		if leased := d.Parts.SyncMode.LeasedMembers; leased > 0 && !failover.WaitsFor(set.Mode, leased) {
+		set.Mode, set.Promise = failover.ModeOf(d.Tree, d.Res, d.Facts.Node, d.Facts.SyncMode.Promise)
+		if leased := d.Facts.SyncMode.LeasedMembers; leased > 0 && !failover.WaitsFor(set.Mode, leased) {
 			set.Mode = symlinktree.SyncMode{Members: leased}
 		}
 	}
@@ -103,15 +103,15 @@ func keepPromise(d *Decision) SetSyncMode {
 // mayAnswerFlush reports whether this node is designated, or was primary and does not follow another one yet. After a
 // restart its device can be open while the engine is still in an older log.
 func mayAnswerFlush(d *Decision) bool {
-	return d.Intent.Primary == d.Facts.Node || d.Facts.Current.Host == d.Facts.Node || d.Parts.SyncMode.HasOwnDevice
+	return d.Self.Primary == d.Facts.Node || d.Facts.Current.Host == d.Facts.Node || d.Facts.SyncMode.HasOwnDevice
 }
 
 // standbys lets the standbys replace the number of members while the role record has the requested limits.
 func standbys(d *Decision) Standbys {
-	if d.Parts.Failover == nil {
+	if d.Facts.Failover == nil {
 		return Standbys{}
 	}
-	r := d.Parts.Failover.Record
+	r := d.Facts.Failover.Record
 	enabled := schema.AutoFailover.Of(d.Res).Get(d.Tree).Enabled()
 	if !enabled || !r.Active() || r.Limits != failover.Limits(d.Tree, d.Res) {
 		return Standbys{}

@@ -7,7 +7,7 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This part of the package decides when a node starts and stops the service of a resource, what it reports about it, and
+// The code in service*.go decides when a node starts and stops the service of a resource, what it reports about it, and
 // when a failed service moves to a standby. It has no I/O and no clock.
 //
 // # Guarantees
@@ -53,10 +53,10 @@ type servicePlanner struct {
 
 // PlanService adds the next step for the service, and sets Decision.ServiceHoldsRole.
 func PlanService(d *Decision) {
-	if d.Parts.Service == nil {
+	if d.Facts.Service == nil {
 		return
 	}
-	p := servicePlanner{Decision: d, ServiceFacts: *d.Parts.Service}
+	p := servicePlanner{Decision: d, ServiceFacts: *d.Facts.Service}
 	p.beginReport()
 	if p.Template != "" && !p.StartRecorded { // else the service of former keys has to stop first
 		p.followTemplate()
@@ -87,7 +87,7 @@ func (p *servicePlanner) followKeys() {
 // forgetOldFailures grants new attempts after each designation, after a rollback has changed the content, and when a
 // full file system has space again.
 func (p *servicePlanner) forgetOldFailures() {
-	canReport := p.Fresh && p.Intent.Member && !p.Parts.Fenced()
+	canReport := p.Fresh && p.Self.Member && !p.Facts.Fenced()
 	redesignated := canReport && p.last.Designation != p.report.Designation
 	rewound := p.Facts.Withheld && p.Failure.Step == StepStart
 	hasSpaceAgain := p.last.State == schema.ServiceFailed && p.last.Full != "" && p.Health.Full == ""

@@ -49,7 +49,7 @@ func (p *servicePlanner) publish() {
 		return
 	}
 	hasService := p.report.Wish != "" || p.Template != "" || p.report.Active
-	if !hasService || !p.Intent.Member {
+	if !hasService || !p.Self.Member {
 		p.report = schema.ServiceReport{}
 	}
 	p.report = fitted(p.report)

@@ -95,7 +95,7 @@ func (p *servicePlanner) whyWaiting() string {
 	if writer, ok := remote.Writer(p.Tree, p.Res); ok && writer.Host != p.Facts.Node {
 		return "the device is open on " + writer.Host
 	}
-	if p.Parts.Remote != nil && p.Parts.Remote.Live.Running != nil {
+	if p.Facts.Remote != nil && p.Facts.Remote.Live.Running != nil {
 		return "a live handover runs"
 	}
 	if p.LacksNetwork {

@@ -43,7 +43,7 @@ func (p *servicePlanner) isAlive(member string) bool {
 // candidates returns the standbys, and then the members that could replace them. Synchronous mode enrols only as many
 // as it needs.
 func (p *servicePlanner) candidates() []string {
-	facts := p.Parts.Failover
+	facts := p.Facts.Failover
 	list := failover.StandbyNames(facts.Record.Standbys)
 	if facts.Choice == nil {
 		return list
@@ -83,7 +83,7 @@ func (p *servicePlanner) moveCanHelp() bool {
 // mayPassRole demands automatic failover. Only this replica may format a new volume, so that keeps the primary role
 // here.
 func (p *servicePlanner) mayPassRole() bool {
-	facts := p.Parts.Failover
+	facts := p.Facts.Failover
 	holds := facts != nil && facts.Record.HeldBy(p.Facts.Node) && !facts.NoQuorum
 	automatic := schema.AutoFailover.Of(p.Res).Get(p.Tree).Switch == schema.FailoverOn
 	return holds && automatic && p.serves() && len(p.FormatDue) == 0 && service.Follows(p.Tree, p.Res)

@@ -10,8 +10,8 @@ import (
 // mustStop reports whether the service must not run on this node. A designated primary that does not serve yet keeps
 // what an earlier marsd has started.
 func (p *servicePlanner) mustStop() bool {
-	isMember := p.Intent.Member && !p.Expelled && !p.Facts.Unconfirmed
-	keepsRole := isMember && p.Intent.Attach && p.Primary == p.Facts.Node && !p.hasLostRole()
+	isMember := p.Self.Member && !p.Expelled && !p.Facts.Unconfirmed
+	keepsRole := isMember && p.Self.Attach && p.Primary == p.Facts.Node && !p.hasLostRole()
 	deviceEnds := p.DeviceEnds || p.Facts.Withheld || p.Facts.LogState == LogLost
 	return !keepsRole || deviceEnds || p.machineStops() || isEmpty(p.Spec)
 }
@@ -24,19 +24,19 @@ func (p *servicePlanner) defersStop() bool {
 }
 
 func (p *servicePlanner) machineStops() bool {
-	return p.ShutsDown || (p.Parts.Failover != nil && p.Parts.Failover.ShutsDown)
+	return p.ShutsDown || (p.Facts.Failover != nil && p.Facts.Failover.ShutsDown)
 }
 
 // hasLostRole reports whether another member may have been promoted, so that the device answers no request any more.
 func (p *servicePlanner) hasLostRole() bool {
-	if p.Facts.Deposed || p.Parts.Fenced() {
+	if p.Facts.Deposed || p.Facts.Fenced() {
 		return true
 	}
-	if p.Parts.Failover == nil || p.Facts.Mode == ModeLogging || !p.StartRecorded {
+	if p.Facts.Failover == nil || p.Facts.Mode == ModeLogging || !p.StartRecorded {
 		return false
 	}
 	// The service has outlasted an earlier marsd.
-	record := p.Parts.Failover.Record
+	record := p.Facts.Failover.Record
 	hasSuccessor := record.Active() && record.Holder != p.Facts.Node
 	return hasSuccessor || schema.FailoverState.Of(p.Res, p.Facts.Node).Get(p.Tree).Fenced
 }
@@ -104,15 +104,15 @@ func (p *servicePlanner) holdsRole() bool {
 	return p.isUp() || len(p.Formatting) > 0 || !p.Fresh
 }
 
-// ServiceIsStopping reports whether it is worth waiting for a service that has to stop: it is up, and no attempt has failed.
-func ServiceIsStopping(d *Decision) bool {
-	return d.ServiceHoldsRole && d.Parts.Service.Failure.Step != StepStop
+// serviceIsStopping reports whether it is worth waiting for a service that has to stop: it is up, and no attempt has failed.
+func serviceIsStopping(d *Decision) bool {
+	return d.ServiceHoldsRole && d.Facts.Service.Failure.Step != StepStop
 }
 
-// ServiceHoldsBlockDevice reports whether the service can be using a block device that is due for removal. The kernel lists no
+// serviceHoldsBlockDevice reports whether the service can be using a block device that is due for removal. The kernel lists no
 // user while it mounts or unmounts a file system, so each step counts.
-func ServiceHoldsBlockDevice(d *Decision) bool {
-	f := d.Parts.Service
+func serviceHoldsBlockDevice(d *Decision) bool {
+	f := d.Facts.Service
 	if f == nil {
 		return false
 	}

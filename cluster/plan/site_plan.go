@@ -10,8 +10,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package chooses the members from which a node gets logs and blocks, so that these cross the WAN between two
-// sites once. docs/internals/design/sites.md has the rules.
+// The code in site*.go chooses the members from which a node gets logs and blocks, so that these cross the WAN between
+// two sites once. docs/internals/design/sites.md has the rules.
 
 // Neighbours returns the other members at the site of node, sorted by name. It returns none if writer, the member that
 // writes the log, is at that site, too. A backup node has no site.

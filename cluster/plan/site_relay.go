@@ -34,17 +34,17 @@ type BeginRelayTrial struct{}
 
 func (BeginRelayTrial) String() string { return "try the primary" }
 
-// ChooseRelay sets Decision.Relay, and publishes it.
-func ChooseRelay(d *Decision) {
+// chooseRelay sets Decision.Relay, and publishes it.
+func chooseRelay(d *Decision) {
 	present := schema.Relay.Of(d.Res, d.Facts.Node).Get(d.Tree)
-	if site := d.Parts.Site; site != nil && !site.InTrial && mayUseRelay(d) {
+	if site := d.Facts.Site; site != nil && !site.InTrial && mayUseRelay(d) {
 		d.Relay = bestRelay(d, present)
 		if d.Relay != "" && site.MayTry && lags(d, d.Relay) {
 			d.Relay = ""
 			d.Emit(BeginRelayTrial{})
 		}
 	}
-	if d.Relay != present && d.Intent.Member && d.Parts.Site != nil {
+	if d.Relay != present && d.Self.Member && d.Facts.Site != nil {
 		d.Emit(SetRelay{d.Relay})
 	}
 }
@@ -53,7 +53,7 @@ func ChooseRelay(d *Decision) {
 // failure of a relay must not delay an application.
 func mayUseRelay(d *Decision) bool {
 	follows := d.FetchOn && d.Peers.Alive[d.Primary] && d.IsPrimary(d.Primary)
-	if !follows || d.Parts.Site.Now == nil || len(d.Prefer) > 0 {
+	if !follows || d.Facts.Site.Now == nil || len(d.Prefer) > 0 {
 		return false
 	}
 	flushWaits := failover.AwaitsReports(d.Tree, d.Res) && !confirmedBesidePrimary(d)
@@ -105,7 +105,7 @@ func yieldsTo(d *Decision, m string) bool {
 		return true
 	}
 	other := ReadMemberState(d.Tree, d.Res, m)
-	if other.Consistent() != d.Intent.Consistent() {
+	if other.Consistent() != d.Self.Consistent() {
 		return other.Consistent()
 	}
 	return m < node
@@ -132,27 +132,27 @@ func canFetch(d *Decision, m string) bool {
 }
 
 func isBehind(d *Decision, m, other string) bool {
-	site := d.Parts.Site
+	site := d.Facts.Site
 	return site.BeforeSlack[other].Passed(site.Now[m])
 }
 
 func relayStandsStill(d *Decision, m string) bool {
-	site := d.Parts.Site
+	site := d.Facts.Site
 	return site.BeforeStandstill[m] == site.Now[m] && site.BeforeStandstill[d.Primary].Passed(site.Now[m])
 }
 
 // lags reports whether a trial is due. A standby tries early, before the primary drops it.
 func lags(d *Decision, m string) bool {
-	site := d.Parts.Site
+	site := d.Facts.Site
 	if mayBeStandby(d, d.Facts.Node) && site.BeforeStandstill[d.Primary].Passed(site.Now[m]) {
 		return true
 	}
 	return site.BeforeLag[d.Primary].Passed(site.Now[m])
 }
 
-// ChangesSource reports whether the running subscription has to end in favour of another source: the relay, or the
+// changesSource reports whether the running subscription has to end in favour of another source: the relay, or the
 // writer instead of a neighbour that is no relay.
-func ChangesSource(d *Decision, to string) bool {
+func changesSource(d *Decision, to string) bool {
 	if to == d.Relay {
 		return true
 	}

@@ -5,9 +5,9 @@ type AttachFuse struct{}
 
 func (AttachFuse) String() string { return "attach-fuse" }
 
-// AddMissingFuse carries out marsadm attach-fuse.
-func AddMissingFuse(d *Decision) {
-	if d.Parts.FuseMissing && !d.Busy {
+// addMissingFuse carries out marsadm attach-fuse.
+func addMissingFuse(d *Decision) {
+	if d.Facts.FuseMissing && !d.Busy {
 		d.Emit(AttachFuse{})
 	}
 }
@@ -17,9 +17,9 @@ type DetachFuse struct{}
 
 func (DetachFuse) String() string { return "detach-fuse" }
 
-// RemoveUnwantedFuse carries out marsadm detach-fuse.
-func RemoveUnwantedFuse(d *Decision) {
-	if d.Parts.FuseUnwanted && d.MayTransition() && !ServiceHoldsBlockDevice(d) {
+// removeUnwantedFuse carries out marsadm detach-fuse.
+func removeUnwantedFuse(d *Decision) {
+	if d.Facts.FuseUnwanted && d.MayTransition() && !serviceHoldsBlockDevice(d) {
 		d.Preempt(DetachFuse{})
 	}
 }

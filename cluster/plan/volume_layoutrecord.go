@@ -34,7 +34,7 @@ func passLayoutRecord(d *Decision) (done bool) {
 		// that.
 		_, takesOver := failover.Accepted(d.Tree, d.Res, d.Facts.Node, d.Facts.Current)
 		return takesOver && d.Primary == d.Facts.Node && changesVolumes(d, next) && beginReshape(d, Reshape{Layout: next.String()})
-	case next.Size() > d.Intent.Size && next.Size() <= d.Sizes.ZeroTo:
+	case next.Size() > d.Self.Size && next.Size() <= d.Sizes.ZeroTo:
 		return markZeroed(d, next.Size())
 	case !d.HasVolumes:
 		return false // Resize applies the size
@@ -66,24 +66,24 @@ func changesVolumes(d *Decision, next volume.Layout) bool {
 	return !next.Reads(own) || slices.ContainsFunc(next.Volumes(), func(v volume.Volume) bool { return v.Start >= own.Size() })
 }
 
-// GrowthUnannounced reports whether replay waits before the record of a growth of which no link has arrived. The content
+// growthUnannounced reports whether replay waits before the record of a growth of which no link has arrived. The content
 // of the new part is unknown then.
-func GrowthUnannounced(d *Decision) bool {
+func growthUnannounced(d *Decision) bool {
 	own, published := layouts(d)
 	next := volume.AfterRecord(own, d.Facts.LayoutRecord)
 	return next.Size() > max(own.Size(), published.Size(), d.Sizes.ZeroTo) && !changesVolumes(d, next)
 }
 
-// TakePrepared lets a member that is about to become primary apply the announced changes for which its disks are ready.
+// takePrepared lets a member that is about to become primary apply the announced changes for which its disks are ready.
 // Its log can lack their records. It reports whether such a change is due.
-func TakePrepared(d *Decision) (due bool) {
+func takePrepared(d *Decision) (due bool) {
 	if markZeroed(d, announcedZeroes(d)) {
 		return true
 	}
 	own, published := layouts(d)
 	for p := range published.Pieces(own.Size(), published.Size()) {
 		v, _ := published.Find(p.Volume)
-		if p.Hole || v.Start != p.Addr || own.SizeOf(v.Name) > 0 || !diskstate.VolumeDisk(d.Tree, d.Res, d.Facts.Node, v).Equal || !d.Intent.Consistent() {
+		if p.Hole || v.Start != p.Addr || own.SizeOf(v.Name) > 0 || !diskstate.VolumeDisk(d.Tree, d.Res, d.Facts.Node, v).Equal || !d.Self.Consistent() {
 			break
 		}
 		return beginReshape(d, Reshape{Layout: own.Grow(v.Name, p.Len).String()})

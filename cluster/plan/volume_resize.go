@@ -11,23 +11,23 @@ import (
 	"mars/logfile"
 )
 
-// This part of the package decides when a node changes the size of its device and the layout of its volumes.
+// The code in volume*.go decides when a node changes the size of its device and the layout of its volumes.
 
-// planResize takes the next step toward a larger device; see package growth. done: the step changes the facts, so nothing
+// planResize takes the next step toward a larger device; see package diskstate. done: the step changes the facts, so nothing
 // else is decided now.
 func planResize(d *Decision) (done bool) {
 	sizes, z := d.Sizes, d.Facts.Zeroing
 	if passLayoutRecord(d) {
 		return true
 	}
-	sizesAgree := d.Intent.Size == d.Facts.Size && sizes.Replica == sizes.Device
+	sizesAgree := d.Self.Size == d.Facts.Size && sizes.Replica == sizes.Device
 	if d.HasVolumes || (sizesAgree && orderedLayout(d) != nil) {
 		if reshape(d) {
 			return true
 		}
-	} else if d.Intent.Size > d.Facts.Size {
+	} else if d.Self.Size > d.Facts.Size {
 		if d.Facts.ResizeFailed == "" {
-			d.Transition(Resize{Size: d.Intent.Size})
+			d.Transition(Resize{Size: d.Self.Size})
 			return true
 		}
 		d.Say(message.KeyResize, "%s", d.Facts.ResizeFailed)
@@ -59,10 +59,10 @@ func planResize(d *Decision) (done bool) {
 	return false
 }
 
-// AwaitsSize reports whether a designated member has to wait until its replica has the new size of the device, and
+// awaitsSize reports whether a designated member has to wait until its replica has the new size of the device, and
 // publishes that. If zeroing is slow or fails, and replay does not need the new part, the member becomes primary with
 // the old size and grows later.
-func AwaitsSize(d *Decision) bool {
+func awaitsSize(d *Decision) bool {
 	z := d.Facts.Zeroing
 	if soon := announcedZeroes(d) > z.Ready && !z.Slow && z.Failed == ""; !soon && !z.ReplayWaits {
 		return false
@@ -71,22 +71,22 @@ func AwaitsSize(d *Decision) bool {
 	return true
 }
 
-// TailUnmarked reports whether only the part by which the device has grown is missing in the sync progress of this
+// tailUnmarked reports whether only the part by which the device has grown is missing in the sync progress of this
 // node. marsadm resize --keep-content marks that part as synced on the node where it runs, but the new size can also
 // come from a node that was primary until this one was promoted. A log of its own proves that this node was complete
 // when it began the log. A running full resync has a source in its link.
-func TailUnmarked(d *Decision) bool {
+func tailUnmarked(d *Decision) bool {
 	complete := d.Facts.Mode == ModeLogging || (d.Facts.Recovered && d.Facts.Current.Host == d.Facts.Node)
-	lacksTail := d.Intent.Synced > 0 && d.Intent.Synced < d.Intent.Size && d.Copied.From == ""
-	return complete && lacksTail && d.Facts.Size >= d.Intent.Size &&
-		!slices.ContainsFunc(d.Facts.Layout.Volumes(), func(v volume.Volume) bool { return v.Start >= d.Intent.Synced }) // it lacks that volume
+	lacksTail := d.Self.Synced > 0 && d.Self.Synced < d.Self.Size && d.Copied.From == ""
+	return complete && lacksTail && d.Facts.Size >= d.Self.Size &&
+		!slices.ContainsFunc(d.Facts.Layout.Volumes(), func(v volume.Volume) bool { return v.Start >= d.Self.Synced }) // it lacks that volume
 }
 
-// InvalidTailStart returns the offset up to which the sync progress of this replica is valid. The device may have grown
+// invalidTailStart returns the offset up to which the sync progress of this replica is valid. The device may have grown
 // on two nodes, and each has declared its own new part to be right. A replica then compares the new part, unless its
 // resync progress is newer than that declaration. In a split brain, invalidate does this instead.
-func InvalidTailStart(d *Decision) int64 {
-	from := d.Intent.Synced
+func invalidTailStart(d *Decision) int64 {
+	from := d.Self.Synced
 	cursor := member.Read(d.Tree, d.Res, d.Facts.Node).SyncCursor()
 	for _, m := range d.Members {
 		faked := schema.Faked.Of(d.Res, m).Read(d.Tree)
@@ -94,9 +94,9 @@ func InvalidTailStart(d *Decision) int64 {
 			from = min(from, faked.V.Grown)
 		}
 	}
-	if from == d.Intent.Synced || !d.IsPrimary(d.Primary) ||
+	if from == d.Self.Synced || !d.IsPrimary(d.Primary) ||
 		d.History.HasLeft(d.Primary, logfile.Position{Log: d.Facts.Current, Offset: d.Facts.Ingested}) {
-		return d.Intent.Synced
+		return d.Self.Synced
 	}
 	return from
 }

@@ -54,7 +54,7 @@ func beginReshape(d *Decision, a Reshape) (due bool) {
 func leadLayout(d *Decision) (done bool) {
 	own, published := layouts(d)
 	next := own.Keep(own.Size(), published)
-	for p := range next.Pieces(max(own.Size(), d.Intent.Size), next.Size()) {
+	for p := range next.Pieces(max(own.Size(), d.Self.Size), next.Size()) {
 		if !p.Hole && (p.Addr > own.Size() || announcedZeroes(d) > 0) {
 			next = next.Cut(p.Addr) // the rest has to be zeroed first
 			break
@@ -97,9 +97,9 @@ func followLayout(d *Decision) (done bool) {
 	}
 	next, awaited := own, logfile.Name{} // see passLayoutRecord
 	if !d.Sizes.ByLog {
-		next, awaited = follow(d, own, published.Cut(max(own.Size(), d.Intent.Size)))
-	} else if d.Intent.Size > own.Size() {
-		next = own.Keep(own.Size(), published).Cut(d.Intent.Size) // the part that is marked as zeroed
+		next, awaited = follow(d, own, published.Cut(max(own.Size(), d.Self.Size)))
+	} else if d.Self.Size > own.Size() {
+		next = own.Keep(own.Size(), published).Cut(d.Self.Size) // the part that is marked as zeroed
 	}
 	if !next.Same(own) || hasUnopenedDisk(d, own) {
 		return beginReshape(d, Reshape{Layout: next.String(), Awaited: awaited})
@@ -116,7 +116,7 @@ func follow(d *Decision, own, goal volume.Layout) (next volume.Layout, awaited l
 func needsRemoved(d *Decision, v volume.Volume, removed logfile.Name) bool {
 	cur := d.Facts.Current
 	switch {
-	case v.End > d.Intent.Synced && d.ConsistentSize == 0: // it becomes consistent only after the removal
+	case v.End > d.Self.Synced && d.ConsistentSize == 0: // it becomes consistent only after the removal
 		return false
 	case removed.IsZero() || cur == removed:
 		return false
@@ -135,9 +135,9 @@ func hasUnopenedDisk(d *Decision, own volume.Layout) bool {
 	})
 }
 
-// ReleaseWithdrawnDisk handles a secondary whose disk link for a volume was deleted. add-volume does that, because the
+// releaseWithdrawnDisk handles a secondary whose disk link for a volume was deleted. add-volume does that, because the
 // member can have a volume of the same name and place that an earlier primary has added. done: as for Resize.
-func ReleaseWithdrawnDisk(d *Decision) (done bool) {
+func releaseWithdrawnDisk(d *Decision) (done bool) {
 	if !d.HasVolumes || d.Primary == d.Facts.Node || d.Facts.Mode == ModeLogging || d.Device.HeldInUse {
 		return false
 	}
@@ -147,7 +147,7 @@ func ReleaseWithdrawnDisk(d *Decision) (done bool) {
 		_, open := d.Facts.Disks[v.Name]
 		switch {
 		case v.Name == volume.First || now.Start != v.Start || !schema.VolumeDisk.Of(d.Res, d.Facts.Node, v.Name).Read(d.Tree).Deleted:
-		case d.Intent.Synced > v.Start:
+		case d.Self.Synced > v.Start:
 			d.StopSync()
 			d.Emit(InvalidateTail{From: v.Start})
 			return true
@@ -167,9 +167,9 @@ func leadsAlone(d *Decision) bool {
 	return d.Primary == d.Facts.Node && (d.Forced || d.Facts.Current.Host == d.Facts.Node)
 }
 
-// VolumesForbidPrimary reports whether the resource would lose a volume if this node became primary, and no loss is
+// volumesForbidPrimary reports whether the resource would lose a volume if this node became primary, and no loss is
 // accepted. It publishes that.
-func VolumesForbidPrimary(d *Decision) bool {
+func volumesForbidPrimary(d *Decision) bool {
 	if !d.HasVolumes || leadsAlone(d) {
 		return false
 	}
@@ -182,9 +182,9 @@ func VolumesForbidPrimary(d *Decision) bool {
 	return len(names) > 0 || !own.LeadsTo(published)
 }
 
-// LeadWithOwnVolumes removes the volumes that this node lacks, just before it becomes primary. It reports whether that is
+// leadWithOwnVolumes removes the volumes that this node lacks, just before it becomes primary. It reports whether that is
 // still to be done.
-func LeadWithOwnVolumes(d *Decision) (due bool) {
+func leadWithOwnVolumes(d *Decision) (due bool) {
 	if d.ConsistentSize == 0 || d.ConsistentSize >= d.Facts.Size {
 		return false
 	}
@@ -193,8 +193,8 @@ func LeadWithOwnVolumes(d *Decision) (due bool) {
 	return true
 }
 
-// MisreadsLog reports whether replay would put records into the wrong volume, and publishes that.
-func MisreadsLog(d *Decision) bool {
+// misreadsLog reports whether replay would put records into the wrong volume, and publishes that.
+func misreadsLog(d *Decision) bool {
 	writer := d.Facts.Current.Host
 	if !d.HasVolumes || diskstate.ReplicaSize(d.Tree, d.Res, writer) == 0 {
 		return false
@@ -215,22 +215,22 @@ func MisreadsLog(d *Decision) bool {
 	return true
 }
 
-// SyncLimit returns the address up to which a full resync can copy.
-func SyncLimit(d *Decision) int64 {
+// syncLimit returns the address up to which a full resync can copy.
+func syncLimit(d *Decision) int64 {
 	if d.Facts.Layout.IsPlain() {
-		return d.Intent.Size
+		return d.Self.Size
 	}
-	return min(d.Intent.Size, d.Facts.Layout.FirstWithout(d.Facts.Disks))
+	return min(d.Self.Size, d.Facts.Layout.FirstWithout(d.Facts.Disks))
 }
 
-// SourceHasOtherVolumes reports whether the primary has other volumes than this node in the part that is to be copied.
-func SourceHasOtherVolumes(d *Decision) bool {
+// sourceHasOtherVolumes reports whether the primary has other volumes than this node in the part that is to be copied.
+func sourceHasOtherVolumes(d *Decision) bool {
 	if !d.HasVolumes {
 		return false
 	}
 	own, published := layouts(d)
 	return !own.LeadsTo(published) ||
 		slices.ContainsFunc(volume.Overlaps(own, diskstate.Layout(d.Tree, d.Res, d.Primary)), func(o volume.Overlap) bool {
-			return o.Addr+o.A.Len > d.Intent.Synced && (o.A.Hole != o.B.Hole || o.A.Volume != o.B.Volume)
+			return o.Addr+o.A.Len > d.Self.Synced && (o.A.Hole != o.B.Hole || o.A.Volume != o.B.Volume)
 		})
 }

@@ -384,7 +384,7 @@ func (a *adminFS) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, e
 	return f, err
 }
 
-// TryLock makes adminFS a vfs.Locker.
+// TryLock makes adminFS a vfs.locker.
 func (a *adminFS) TryLock(dir string) (unlock func(), err error) {
 	if _, held := a.inc.locks.LoadOrStore(dir, true); held {
 		return nil, vfs.ErrLocked

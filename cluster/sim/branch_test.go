@@ -133,7 +133,7 @@ func (n *node) inEmergency() bool {
 
 // unordered reports whether the disk of n may have writes of emergency mode, with no record that this mode has ended.
 // That is so while n is at the beginning of the log after its own gap, and that log is empty.
-func (n *node) unordered(fs *crashfs.FS, t reader, rep symlinktree.Replay) bool {
+func (n *node) unordered(fs *crashfs.FS, t schema.Reader, rep symlinktree.Replay) bool {
 	if n.life() != nil && n.serving() != nil {
 		return n.inEmergency()
 	}
@@ -248,7 +248,7 @@ func (w *world) lastServed(n *node) *writeHistory {
 
 // checkBranch is P3 for every node that was the last one to serve its history, also after a forced failover: its disk
 // and its own logs together have everything that was acknowledged, until the replica is discarded.
-func (w *world) checkBranch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader, when string) {
+func (w *world) checkBranch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t schema.Reader, when string) {
 	h := w.served(n)
 	if h == nil || rep.Origin != n.name {
 		return
@@ -268,7 +268,7 @@ func (w *world) checkBranch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t r
 }
 
 // branch returns the disk after replaying all own logs from its position.
-func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t reader) ([]byte, error) {
+func branch(n *node, fs *crashfs.FS, rep symlinktree.Replay, t schema.Reader) ([]byte, error) {
 	img, err := n.w.readDisks(fs)
 	if err != nil {
 		return nil, err

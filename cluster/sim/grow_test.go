@@ -34,7 +34,9 @@ func (w *world) firstDisk(n *node) []byte {
 }
 
 // replicaSize returns how much of the disk of a node belongs to the device, by the links t.
-func replicaSize(t reader, node string) int64 { return diskstate.ReadSizes(t, res, node).Replica }
+func replicaSize(t schema.Reader, node string) int64 {
+	return diskstate.ReadSizes(t, res, node).Replica
+}
 
 // grown returns a new size of the device.
 func (s *schedule) grown(arg uint64) int64 { return s.ungrown() + 4096*int64(1+arg%(growth/4096)) }

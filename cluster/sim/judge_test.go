@@ -229,18 +229,12 @@ func (w *world) padded(img []byte) []byte {
 
 // devicePart returns the part of a disk that is in the device by the links t, padded: the disk can be larger than the
 // device, and the node may not know a new size yet.
-func (w *world) devicePart(disk []byte, t reader, node string) []byte {
+func (w *world) devicePart(disk []byte, t schema.Reader, node string) []byte {
 	return w.padded(ownVolumes(disk[:min(replicaSize(t, node), w.s.disk)], t, node))
 }
 
-// reader reads links of a tree.
-type reader interface {
-	Get(path string) (string, bool)
-	Entry(path string) (symlinktree.Entry, bool)
-}
-
 // position returns the position of a node's disk; false if the disk is not consistent by the links.
-func position(t reader, node string) (rep symlinktree.Replay, ok bool) {
+func position(t schema.Reader, node string) (rep symlinktree.Replay, ok bool) {
 	get := func(p string) string { v, _ := t.Get(p); return v }
 	if !hasOwnDisk(t, node) || value.LeadingInt(get(schema.SyncStatus.Of(res, node).Path)) < replicaSize(t, node) {
 		return rep, false
@@ -260,13 +254,13 @@ func position(t reader, node string) (rep symlinktree.Replay, ok bool) {
 }
 
 // hasOwnDisk reports whether a node is a member, and has the disk of that membership.
-func hasOwnDisk(t reader, node string) bool {
+func hasOwnDisk(t schema.Reader, node string) bool {
 	get := func(p string) string { v, _ := t.Get(p); return v }
 	return get(schema.Disk.Of(res, node).Path) != "" && !isOn(get(schema.StatusDir.Of(res, node).Path+"/unconfirmed")) && !isOn(get(schema.StatusDir.Of(res, node).Path+"/disk-differs"))
 }
 
 // partialPosition is position, also for a node that has only the earlier volumes.
-func partialPosition(t reader, node string) (symlinktree.Replay, bool) {
+func partialPosition(t schema.Reader, node string) (symlinktree.Replay, bool) {
 	if hasOwnDisk(t, node) && diskstate.ConsistentSize(t, res, node) > 0 {
 		return schema.Replay.Of(res, node).Lookup(t)
 	}
@@ -274,7 +268,7 @@ func partialPosition(t reader, node string) (symlinktree.Replay, bool) {
 }
 
 // checkDisk is P4: after replaying the dirty zone, the disk is a prefix of a history.
-func (w *world) checkDisk(n *node, fs *crashfs.FS, t reader, when string) {
+func (w *world) checkDisk(n *node, fs *crashfs.FS, t schema.Reader, when string) {
 	rep, ok := partialPosition(t, n.name)
 	if !ok || n.diskNotOpened(t) {
 		return
@@ -310,7 +304,7 @@ func (w *world) checkDisk(n *node, fs *crashfs.FS, t reader, when string) {
 }
 
 // diskNotOpened reports whether n has a disk that marsd has not checked yet.
-func (n *node) diskNotOpened(t reader) bool {
+func (n *node) diskNotOpened(t schema.Reader) bool {
 	attached, _ := t.Get(schema.StatusDir.Of(res, n.name).Path + "/is-attached")
 	other, _ := t.Get(schema.StatusDir.Of(res, n.name).Path + "/disk-differs")
 	if isOn(attached) || isOn(other) {

@@ -64,7 +64,7 @@ type tail struct {
 }
 
 // readOn returns the value of a link on a node; zero if marsd does not run.
-func readOn[T any](n *node, get func(schema.Getter) T) (value T) {
+func readOn[T any](n *node, get func(schema.Reader) T) (value T) {
 	if t := n.snapshot(); t != nil {
 		value = get(t)
 	}
@@ -275,7 +275,7 @@ func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 func (d *modelDevice) admits() bool {
 	set := reflect.ValueOf(d.inc.node).Elem().FieldByName("workers")
 	worker := set.Elem().FieldByName("workers").MapIndex(reflect.ValueOf(res))
-	local := (*replica.Local)(worker.Elem().FieldByName("Local").UnsafePointer())
+	local := (*replica.Replica)(worker.Elem().FieldByName("Local").UnsafePointer())
 	done, _ := local.Fencing.Around(willingSpace{}).TryReadAt(nil, 0)
 	return done
 }

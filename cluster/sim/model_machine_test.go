@@ -227,7 +227,7 @@ type modelFS struct {
 	n *node
 }
 
-// StoreOpened makes modelFS a snapshot.Observer.
+// StoreOpened makes modelFS a snapshot.observer.
 func (f modelFS) StoreOpened(s *snapshot.Store) {
 	snapshot.SetIndexMemory(s, 32)
 	m := f.n.w.model

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"mars/cluster/model/diskstate"
+	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/diskset"
@@ -97,7 +98,7 @@ func withoutHoles(img []byte, l volume.Layout) []byte {
 }
 
 // ownVolumes returns an image in which everything is absent of which the node has no consistent copy by the links t.
-func ownVolumes(img []byte, t reader, node string) []byte {
+func ownVolumes(img []byte, t schema.Reader, node string) []byte {
 	if !diskstate.HasVolumes(t, res, node) {
 		return img
 	}

@@ -468,12 +468,12 @@ func (w *world) config(n *node, inc *incarnation, fs vfs.FS) cluster.Config {
 		c.FirstContact = 0
 	}
 	c.AntiEntropy, c.RetryMax = 15*time.Second, 2*time.Second
-	c.SyncInterval, c.WritebackAge, c.DiskPatience = 50*time.Millisecond, 500*time.Millisecond, 2*time.Second
+	c.SyncInterval, c.WritebackAge, c.DiskGracePeriod = 50*time.Millisecond, 500*time.Millisecond, 2*time.Second
 	if w.model != nil {
 		c.DiskDeadline = diskDeadline
 	}
 	if w.model != nil && w.model.scenario.drawsStrains() {
-		c.DiskPatience = 2 * slowSync
+		c.DiskGracePeriod = 2 * slowSync
 	}
 	if w.drawsLife() {
 		c.WritebackAge = 5 * time.Second // the writes of a user are only in the log when the next steps begin

@@ -18,13 +18,13 @@ const (
 func TestEachConditionQuotesItsValues(t *testing.T) {
 	word := regexp.MustCompile(`\{(\w+)\}`)
 	unquotedArgument := regexp.MustCompile(`marsadm [^.,;:]*[ =]` + regexp.QuoteMeta(oddValue))
-	view := splitCluster("a", "a", nil).view()
+	view := splitCluster("a", "a", nil)
 	for _, c := range Conditions {
 		var values []string
 		for _, match := range word.FindAllStringSubmatch(c.Problem+c.Effect+c.Action, -1) {
 			values = append(values, match[1], oddValue)
 		}
-		f := view.Finding("a", c.Name, "", values...)
+		f := view.Finding("a", &c, "", values...)
 		want := word.ReplaceAllLiteralString(c.Action, oddQuoted)
 		if c.Action == "{command}" {
 			want = oddValue // see TestAssembledCommandsQuoteTheirValues
@@ -52,7 +52,7 @@ func TestAssembledCommandsQuoteTheirValues(t *testing.T) {
 		return command
 	}
 	_, showSpace, _ := c.spaceUse("b")
-	x := &finder{Finder: &Finder{View: c.view(), Host: "a"}}
+	x := &finder{Context: c, Res: c.Resource(), Host: "a"}
 	repairLink, _ := x.repairCommand("link", oddValue)
 	for got, want := range map[string]string{
 		closeDevice(DeviceReport{MountPoint: oddValue}):  "umount " + oddQuoted,

@@ -20,7 +20,7 @@ func (c *Context) Age(s symlinktree.Stamp) time.Duration {
 // Since returns how long ago something began that a link dates by the wall clock of its writer. That was before the
 // link was written, and no earlier than the difference to the stamp allows.
 func (c *Context) Since(began symlinktree.Stamp, link string) time.Duration {
-	age, stamp := c.Real.Sub(began.Time()), c.view().Stamp(link)
+	age, stamp := c.Real.Sub(began.Time()), c.Stamp(link)
 	if c.LinkAge == nil || stamp < began {
 		return age
 	}

@@ -111,13 +111,13 @@ func (c *Context) countLogs(host string, isPrimary bool) Amounts {
 
 // Size returns the size of all volumes of the resource in bytes; 0 while its link is broken.
 func (c *Context) Size() int64 {
-	l := Layout(c.view())
+	l := layout(c)
 	return withoutHoles(l, l.Size())
 }
 
 // SyncAmounts returns how many bytes of the disks are synced, and how many have to be.
 func (c *Context) SyncAmounts(host string) (pos, size int64) {
-	l := Layout(c.view())
+	l := layout(c)
 	pos, size = c.syncAddresses(host)
 	return withoutHoles(l, pos), withoutHoles(l, size)
 }
@@ -214,7 +214,7 @@ func Remain(rest, rate int64) float64 {
 func (c *Context) StampOf(host, what string) symlinktree.Stamp {
 	switch what {
 	case "replay":
-		return c.view().Stamp(schema.Replay.Of(c.Resource(), host).Path)
+		return c.Stamp(schema.Replay.Of(c.Resource(), host).Path)
 	case "alive":
 		return schema.Time.Of(host).Get(c.Tree)
 	}

@@ -12,35 +12,35 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// FindingTakeoverReport is one automatic failover.
-type FindingTakeoverReport struct {
-	From    string               `json:"old_primary"`
-	To      string               `json:"new_primary"`
-	Time    time.Time            `json:"time"`
-	Age     float64              `json:"age_seconds"`
-	Cause   string               `json:"cause"`            // silent, disk or log
-	MaxLoss float64              `json:"max_loss_seconds"` // 0: no flushed write is lost
-	Saved   []FindingSavedWrites `json:"saved,omitempty"`
+// TakeoverReport is one automatic failover.
+type TakeoverReport struct {
+	From    string        `json:"old_primary"`
+	To      string        `json:"new_primary"`
+	Time    time.Time     `json:"time"`
+	Age     float64       `json:"age_seconds"`
+	Cause   string        `json:"cause"`            // silent, disk or log
+	MaxLoss float64       `json:"max_loss_seconds"` // 0: no flushed write is lost
+	Saved   []SavedWrites `json:"saved,omitempty"`
 }
 
-// FindingSavedWrites are the lost writes that a member has saved before its rejoin.
-type FindingSavedWrites struct {
+// SavedWrites are the lost writes that a member has saved before its rejoin.
+type SavedWrites struct {
 	Host  string   `json:"host"`
 	Bytes int64    `json:"lost_bytes"`
 	Span  float64  `json:"lost_seconds"`
 	Files []string `json:"files"` // below the root of the tree
 }
 
-func recentFailovers(v *View, record schema.RoleRecord, members []string) []FindingTakeoverReport {
-	list := []FindingTakeoverReport{}
+func recentFailovers(c *Context, record schema.RoleRecord, members []string) []TakeoverReport {
+	list := []TakeoverReport{}
 	for _, e := range record.Takeovers {
-		t := FindingTakeoverReport{From: e.From, To: e.To, Time: e.At.Time().UTC(), Age: *wording.Seconds(max(0, v.Age(e.At))),
+		t := TakeoverReport{From: e.From, To: e.To, Time: e.At.Time().UTC(), Age: *wording.Seconds(max(0, c.Age(e.At))),
 			Cause: string(e.Cause), MaxLoss: e.MaxLoss.Seconds()}
 		for _, m := range members {
-			link := schema.Rejoin.Of(v.Res, m).Read(v.Tree)
+			link := schema.Rejoin.Of(c.Resource(), m).Read(c.Tree)
 			if s := link.V; s.Term == e.Term && link.Stamp >= e.At && len(s.Files) > 0 { // earlier voters had the same terms
-				files := lists.Map(s.Files, func(name string) string { return path.Join(v.Res.Dir(), name) })
-				t.Saved = append(t.Saved, FindingSavedWrites{m, s.Bytes, *wording.Seconds(s.Span), files})
+				files := lists.Map(s.Files, func(name string) string { return path.Join(c.Resource().Dir(), name) })
+				t.Saved = append(t.Saved, SavedWrites{m, s.Bytes, *wording.Seconds(s.Span), files})
 			}
 		}
 		list = append(list, t)
@@ -53,7 +53,7 @@ var causeTexts = map[schema.TakeoverCause]string{
 }
 
 // Event tells the cause and the upper limit of the data loss. The subject of the text is the resource.
-func (t FindingTakeoverReport) Event() string {
+func (t TakeoverReport) Event() string {
 	cause := TakeoverCauseText(schema.TakeoverCause(t.Cause))
 	return fmt.Sprintf("failed over from %s to %s because %s %s, and lost %s", t.From, t.To, t.From, cause, lossText(t.MaxLoss))
 }
@@ -64,12 +64,12 @@ func TakeoverCauseText(cause schema.TakeoverCause) string {
 }
 
 // String adds the age and the saved writes to Event.
-func (t FindingTakeoverReport) String() string {
+func (t TakeoverReport) String() string {
 	return strings.TrimSuffix(wording.RoughSpan(t.Age)+" ago it "+t.Event()+"; "+t.savedText(), "; ")
 }
 
-func (t FindingTakeoverReport) savedText() string {
-	return strings.Join(lists.Map(t.Saved, func(s FindingSavedWrites) string {
+func (t TakeoverReport) savedText() string {
+	return strings.Join(lists.Map(t.Saved, func(s SavedWrites) string {
 		return fmt.Sprintf("%s has saved %s of lost writes, which span %.1f s, in %s", s.Host, wording.Bytes(s.Bytes), s.Span, strings.Join(s.Files, ", "))
 	}), "; ")
 }

@@ -17,15 +17,15 @@ import (
 const notableAlone = 5 * time.Second
 
 // noStandbyShare returns the share of the last day in which a record has had no standby.
-func noStandbyShare(v *View, record schema.RoleRecord) float64 {
+func noStandbyShare(c *Context, record schema.RoleRecord) float64 {
 	if record.Alone.Until == 0 && record.Holder != "" { // release 0.5 has made the last change
-		record.Alone.Until = schema.Role.Of(v.Res, record.Holder).Read(v.Tree).Stamp
+		record.Alone.Until = schema.Role.Of(c.Resource(), record.Holder).Read(c.Tree).Stamp
 	}
-	return failover.TimeAlone(record, v.Now).Round(time.Second).Seconds() / failover.AloneWindow.Seconds()
+	return failover.TimeAlone(record, c.Now).Round(time.Second).Seconds() / failover.AloneWindow.Seconds()
 }
 
 // AloneText tells for which share of the last day no standby has existed; "" if that is negligible.
-func AloneText(r *FindingAutoFailoverReport) string {
+func AloneText(r *AutoFailoverReport) string {
 	seconds := math.Round(r.NoStandbyShare * failover.AloneWindow.Seconds())
 	if seconds < notableAlone.Seconds() {
 		return ""
@@ -34,14 +34,14 @@ func AloneText(r *FindingAutoFailoverReport) string {
 }
 
 // lacksFormerUser reports whether the holder has taken over a device that was in use, and serves it to no user.
-func lacksFormerUser(v *View, record schema.RoleRecord) bool {
+func lacksFormerUser(c *Context, record schema.RoleRecord) bool {
 	last, automatic := failover.AutomaticOf(record)
-	serves := v.Is(schema.IsPrimary, record.Holder) && !v.Silent(record.Holder)
-	return automatic && last.InUse && serves && !remote.HasUser(v.Tree, v.Res, record.Holder)
+	serves := c.is(schema.IsPrimary, record.Holder) && !c.Silent(record.Holder)
+	return automatic && last.InUse && serves && !remote.HasUser(c.Tree, c.Resource(), record.Holder)
 }
 
-// MissingUserNote returns the note of status about the resources with UserMissing.
-func MissingUserNote(resources []string) string {
+// missingUserNote returns the note of status about the resources with UserMissing.
+func missingUserNote(resources []string) string {
 	return "the device of " + wording.List(resources) + " was in use before the failover, and is unused now: " +
 		"start the application on the new primary"
 }

@@ -12,24 +12,24 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// FindingVotersReport is the state of the voters, as this node sees it.
-type FindingVotersReport struct {
+// VotersReport is the state of the voters, as this node sees it.
+type VotersReport struct {
 	Nodes   []string `json:"nodes"`
 	Missing []string `json:"missing"` // unreachable, or unable to vote
 	Quorum  bool     `json:"quorum"`
 }
 
-// Voters returns nil for a cluster without voters, and while this node has no current state.
-func Voters(v *View) *FindingVotersReport {
-	q := failover.QuorumOf(v.Tree, v.Silent)
-	if len(q.Voters) == 0 || v.Silent(v.Node) {
+// voters returns nil for a cluster without voters, and while this node has no current state.
+func voters(c *Context) *VotersReport {
+	q := failover.QuorumOf(c.Tree, c.Silent)
+	if len(q.Voters) == 0 || c.Silent(c.Node) {
 		return nil
 	}
-	return &FindingVotersReport{q.Voters, append([]string{}, q.Missing...), q.Exists}
+	return &VotersReport{q.Voters, append([]string{}, q.Missing...), q.Exists}
 }
 
 // String returns the report in words.
-func (r *FindingVotersReport) String() string {
+func (r *VotersReport) String() string {
 	text := strings.Join(r.Nodes, ", ")
 	if len(r.Missing) > 0 {
 		text += "; missing: " + strings.Join(r.Missing, ", ")
@@ -40,8 +40,8 @@ func (r *FindingVotersReport) String() string {
 	return text
 }
 
-// FindVoters reports a lost quorum, or else each missing voter.
-func FindVoters(x *Finder, r *FindingVotersReport) {
+// findVoters reports a lost quorum, or else each missing voter.
+func findVoters(x *finder, r *VotersReport) {
 	if r == nil || x.Host != x.Node {
 		return
 	}
@@ -56,7 +56,7 @@ func FindVoters(x *Finder, r *FindingVotersReport) {
 		if x.Silent(node) {
 			cause = "it is unreachable"
 		}
-		x.Add("voter-missing", schema.Voters.Path, "member", node, "cause", cause, "command", revive(x, node),
+		x.Add(condVoterMissing, schema.Voters.Path, "member", node, "cause", cause, "command", revive(x, node),
 			"look", journalHint(x, node))
 	}
 	for _, node := range removed {
@@ -66,12 +66,12 @@ func FindVoters(x *Finder, r *FindingVotersReport) {
 			hint = "The action replaces it, as apply does for a number of voters"
 			command = "marsadm set-voters " + input.ShellWords(next...)
 		}
-		x.Add("voter-removed", schema.Voters.Path, "former", node, "hint", hint, "command", command, "on", x.OrderingHost(x.Host, r.Nodes))
+		x.Add(condVoterRemoved, schema.Voters.Path, "former", node, "hint", hint, "command", command, "on", x.OrderingHost(x.Host, r.Nodes))
 	}
 }
 
 // findNoQuorum advises to bring back one of the missing voters that are still in the cluster.
-func findNoQuorum(x *Finder, r *FindingVotersReport, revivable []string) {
+func findNoQuorum(x *finder, r *VotersReport, revivable []string) {
 	cause := "they have elected no leader"
 	at := r.Nodes[0]
 	if len(r.Missing) > 0 {
@@ -81,11 +81,11 @@ func findNoQuorum(x *Finder, r *FindingVotersReport, revivable []string) {
 	if len(revivable) > 0 {
 		at = revivable[0]
 	}
-	x.Add("no-quorum", schema.Voters.Path, "cause", cause, "command", revive(x, at), "at", at, "look", journalHint(x, at))
+	x.Add(condNoQuorum, schema.Voters.Path, "cause", cause, "command", revive(x, at), "at", at, "look", journalHint(x, at))
 }
 
 // journalHint tells what to look for if revive returns a command that only shows the journal; otherwise it returns "".
-func journalHint(x *Finder, node string) string {
+func journalHint(x *finder, node string) string {
 	if x.Silent(node) {
 		return ""
 	}
@@ -93,7 +93,7 @@ func journalHint(x *Finder, node string) string {
 }
 
 // revive returns the command that brings a node back, or shows why it takes no part.
-func revive(x *Finder, node string) string {
+func revive(x *finder, node string) string {
 	if x.Silent(node) {
 		return "systemctl start marsd"
 	}

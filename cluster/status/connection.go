@@ -57,7 +57,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		return l
 	}
 	since := c.Since(m.Real, l.source)
-	started := c.Age(c.view().Stamp(schema.Alive.Of(to).Path))
+	started := c.Age(c.Stamp(schema.Alive.Of(to).Path))
 	l.broken = since >= minOutage && (started < 0 || started >= minOutage)
 	l.reason = ": " + dialSteps().ReplaceAllString(cmp.Or(m.Reason.Arg(message.Cause), m.Text), "")
 	l.rejected = slices.Contains([]message.Code{message.OtherKey, message.KeyRejected, message.NotInvited}, m.Reason.Code)
@@ -81,7 +81,7 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.reason = ": " + to + " refuses the key of " + from
 		l.hint = ". Run the action only if you know why " + from + " has a new key"
 		l.command = "marsadm set-key " + from + " " + input.ShellWord(m.Reason.Arg(message.NodeKey))
-		l.commandHost = c.view().OrderingHost(to, others)
+		l.commandHost = c.OrderingHost(to, others)
 	case code == message.TimedOut: // the machine answers, but no message of marsd arrives
 		l.running = true
 		l.commandHost = from

@@ -11,14 +11,6 @@ import (
 	"mars/symlinktree"
 )
 
-// Tree is the part of the symlink tree that reports need. symlinktree.Snapshot implements it.
-type Tree interface {
-	Get(path string) (value string, ok bool)
-	Entry(path string) (symlinktree.Entry, bool)
-	List(dir string) []symlinktree.Entry
-	Dirs(dir string) []string // names, without dir
-}
-
 // Defaults of Context. Options of marsadm change them.
 const (
 	DefaultWindow    = time.Minute
@@ -32,7 +24,7 @@ type Mount struct{ Device, Point, FSType, Flags string }
 // Context has the inputs of a report: the tree, and facts that only this machine knows. Its functions are called when
 // they are needed; nil means unknown.
 type Context struct {
-	Tree Tree
+	Tree symlinktree.Reader
 	Node string // this machine
 	Host string // the host of the report: Node unless --host is given
 	Res  string // the resource of the report, or empty

@@ -10,7 +10,7 @@ import (
 
 // LostPrimary returns the designated primary if its machine was reinstalled or restored, so that its disk is not used;
 // else empty. After marsadm secondary, the last primary counts.
-func LostPrimary(t Tree, r symlinktree.Resource) string {
+func LostPrimary(t symlinktree.Reader, r symlinktree.Resource) string {
 	if p := schema.DesignatedOrLast(t, r); Unconfirmed(t, string(r), p) {
 		return p
 	}
@@ -19,7 +19,7 @@ func LostPrimary(t Tree, r symlinktree.Resource) string {
 
 // Lacks returns how many bytes of log host lacks of what a lost primary had published. If that is unknown, why gives
 // the reason.
-func Lacks(t Tree, r symlinktree.Resource, host, lost string) (bytes int64, why string) {
+func Lacks(t symlinktree.Reader, r symlinktree.Resource, host, lost string) (bytes int64, why string) {
 	switch rel := history.Read(t, r).Relate(host, lost); rel.Kind {
 	case history.Equal, history.Ahead, history.AfterGap:
 		return 0, ""
@@ -34,7 +34,7 @@ func Lacks(t Tree, r symlinktree.Resource, host, lost string) (bytes int64, why 
 
 // FullestCopy returns the member that lacks least of what a lost primary had published. Only members with a usable disk
 // count; empty if there is none.
-func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, bytes int64, why string) {
+func FullestCopy(t symlinktree.Reader, r symlinktree.Resource, lost string) (best string, bytes int64, why string) {
 	var list []member.Candidate
 	for _, s := range member.In(t, r).Following(lost).Others(lost) {
 		if s.Synced() {
@@ -51,7 +51,7 @@ func FullestCopy(t Tree, r symlinktree.Resource, lost string) (best string, byte
 
 // RestoredBehind reports whether a lost primary was restored from a snapshot that is not newer than the replica of
 // host. Then its disk does not have the missing writes.
-func RestoredBehind(t Tree, r symlinktree.Resource, lost, host string) bool {
+func RestoredBehind(t symlinktree.Reader, r symlinktree.Resource, lost, host string) bool {
 	at, ok := schema.RestoredAt.Of(r, lost).Lookup(t)
 	if !ok {
 		return false
@@ -74,6 +74,6 @@ func MissingText(bytes int64, why string) string {
 
 // Unsynced returns why the disk of host is not consistent: its resync has not ended, or replay has not passed the
 // sync end.
-func Unsynced(t Tree, r symlinktree.Resource, host string) error {
+func Unsynced(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	return member.Read(t, r, host).Unsynced()
 }

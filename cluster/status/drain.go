@@ -13,33 +13,37 @@ import (
 	"mars/symlinktree"
 )
 
-// DrainConditions is the part of Conditions about drained nodes.
-var DrainConditions = []Row{
-	{"drain-overdue", FindingWarning, "", "the drained node {member} has been unreachable for {age}",
-		"marsd does not replace its copies. Start it, and run marsadm failback {member}. " +
+// drainConditions is the part of Conditions about drained nodes.
+var drainConditions table
+
+// The conditions of drainConditions.
+var (
+	condDrainOverdue = drainConditions.add("drain-overdue", Warning, "",
+		"the drained node {member} has been unreachable for {age}",
+		"marsd does not replace its copies. Start it, and run marsadm failback {member}. "+
 			"If it is lost for good, {hint}",
-		"{command}", "{on}"},
-}
+		"{command}", "{on}")
+)
 
 // MayBeOff reports whether a node is drained, so that it is expected to be unreachable.
-func (v *View) MayBeOff(node string) bool {
-	return failover.Drained(v.Tree, node) && v.Silence(node) < failover.DrainLimit
+func (c *Context) MayBeOff(node string) bool {
+	return failover.Drained(c.Tree, node) && c.Silence(node) < failover.DrainLimit
 }
 
 // archivePause is how long a drain excuses an archive that is not desired.
 const archivePause = time.Hour
 
 // ArchiveMayPause reports whether the archive of a drained member may be behind.
-func (v *View) ArchiveMayPause(member string) bool {
-	res := policy.Read(v.Tree, v.Res, v.Silence)
+func (c *Context) ArchiveMayPause(member string) bool {
+	res := policy.Read(c.Tree, c.Resource(), c.Silence)
 	if res.Wanted.Has(policy.Archive) && res.Member(member).Archive.Target == res.Wanted.Archive.Target {
-		return slices.ContainsFunc(res.Keepers(policy.Archive), func(m policy.Member) bool { return m.HasPointInTime && !v.Silent(m.Host) })
+		return slices.ContainsFunc(res.Keepers(policy.Archive), func(m policy.Member) bool { return m.HasPointInTime && !c.Silent(m.Host) })
 	}
-	return v.Silence(member) <= archivePause
+	return c.Silence(member) <= archivePause
 }
 
-// FindOverdueDrains reports the drained nodes whose excuse has ended.
-func FindOverdueDrains(x *Finder, hosts []string) {
+// findOverdueDrains reports the drained nodes whose excuse has ended.
+func findOverdueDrains(x *finder, hosts []string) {
 	if x.Host != x.Node || x.Silent(x.Node) {
 		return
 	}
@@ -48,13 +52,13 @@ func FindOverdueDrains(x *Finder, hosts []string) {
 			continue
 		}
 		hint, command := howToReplace(x, node)
-		x.Add("drain-overdue", schema.Drained.Of(node).Path, "member", node, "age", wording.RoughSpan(x.Silence(node).Seconds()),
+		x.Add(condDrainOverdue, schema.Drained.Of(node).Path, "member", node, "age", wording.RoughSpan(x.Silence(node).Seconds()),
 			"hint", hint, "command", command, "on", x.OrderingHost(x.Host, slices.DeleteFunc(slices.Clone(hosts), x.Silent)))
 	}
 }
 
 // howToReplace returns the next step for a node that is lost.
-func howToReplace(x *Finder, node string) (hint, command string) {
+func howToReplace(x *finder, node string) (hint, command string) {
 	anyResource := func(has func(symlinktree.Resource) bool) bool {
 		return slices.ContainsFunc(symlinktree.Resources(x.Tree), has)
 	}

@@ -24,7 +24,7 @@ var (
 )
 
 // fill replaces the words in braces by their values.
-func fill(row Row, values map[string]string) Row {
+func fill(row Condition, values map[string]string) Condition {
 	always := func(string) bool { return true }
 	row.Action = fillText(row.Action, values, always)
 	for _, text := range []*string{&row.Problem, &row.Effect, &row.On} {

@@ -15,35 +15,23 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// finder searches for the conditions of one resource on one host, in the order in which they should be repaired.
-type finder struct {
-	*Finder
-	c        *Context
-	r        *Report
-	reported map[string]bool // members whose silence was reported, and links whose meaning was
-}
-
-func newFinder(c *Context, r *Report) *finder {
-	return &finder{&Finder{View: c.view(), Host: r.Host, Members: r.Members}, c, r, make(map[string]bool)}
-}
-
 // Findings returns the conditions of a resource, the one to repair first at the beginning: the worst one, and of equal
 // ones the cause. The list is never empty. NodeFindings has the conditions that concern all resources.
 func (c *Context) Findings(r *Report) []Finding { return newFinder(c, r).findings() }
 
 func (x *finder) findings() []Finding {
 	x.find()
-	ReviseFailoverAdvice(x.Finder, x.r.AutoFailover)
-	return x.c.excuseDrained(publicFindings(x.c.Res, x.Findings...))
+	reviseFailoverAdvice(x, x.r.AutoFailover)
+	return x.excuseDrained(x.Findings)
 }
 
 func (x *finder) find() {
 	r := x.r
 	x.broken(r.Broken)
-	if FindUnfinished(x.Finder) {
+	if findUnfinished(x) {
 		x.daemon()
 		x.unserved()
-		Sort(x.Findings)
+		sort(x.Findings)
 		return
 	}
 	explained := x.membership()
@@ -54,77 +42,77 @@ func (x *finder) find() {
 		unserved := x.unserved()
 		attached := x.attachments()
 		if unserved || attached {
-			Sort(x.Findings)
+			sort(x.Findings)
 		}
 		return
 	}
-	if FindLastCopy(x.Finder) || FindRemovedMember(x.Finder) {
+	if findLastCopy(x) || findRemovedMember(x) {
 		return
 	}
 	x.Explained = slices.Contains(x.causes(), true)
-	FindAbsence(x.Finder)
-	FindService(x.Finder, r.Service)
+	findAbsence(x)
+	findService(x, r.Service)
 	x.role().Find()
-	FindGrowth(x.Finder)
+	findGrowth(x)
 	if !x.Explained {
 		x.replication()
 	}
-	FindVolumeDisks(x.Finder, r.Host, x.c.severalVolumes(r.Host))
+	findVolumeDisks(x, r.Host, x.severalVolumes(r.Host))
 	x.device()
 	x.lostPrimary()
 	x.replicas()
 	x.syncMode()
-	FindAutoFailover(x.Finder, r.AutoFailover)
-	OfferDegradedCopy(x.Finder, x.c.designatedOrLast(), x.successor)
+	findAutoFailover(x, r.AutoFailover)
+	offerDegradedCopy(x, x.designatedOrLast(), x.successor)
 	x.historyUnknown() // after the silence of a member that could explain it
 	x.messages(r.Messages, x.isCovered)
 	x.amounts()
-	FindPlacement(x.Finder)
-	FindSnapshots(x.Finder, r.Snapshots, r.Rehearsals)
-	FindOverdueDrill(x.Finder)
-	FindTimelines(x.Finder, r.Timelines)
-	FindArchives(x.Finder, r.Archives)
-	FindPolicies(x.Finder)
-	FindBadBlocks(x.Finder, r.Lost)
-	FindVerify(x.Finder, r.Verify)
-	FindCopies(x.Finder, r.Copies)
-	FindOtherPools(x.Finder, r.Copies)
-	FindUnconfigured(x.Finder)
+	findPlacement(x)
+	findSnapshots(x, r.Snapshots, r.Rehearsals)
+	findOverdueDrill(x)
+	findTimelines(x, r.Timelines)
+	findArchives(x, r.Archives)
+	findPolicies(x)
+	findBadBlocks(x, r.Lost)
+	findVerify(x, r.Verify)
+	findCopies(x, r.Copies)
+	findOtherPools(x, r.Copies)
+	findUnconfigured(x)
 	x.unserved()
-	FindPreResyncSnapshots(x.Finder, r.KeptStates)
+	findPreResyncSnapshots(x, r.KeptStates)
 	x.attachments()
-	FindStalledSteps(x.Finder, r.AutoFailover, r.Service)
+	findStalledSteps(x, r.AutoFailover, r.Service)
 	x.advisePrimaryFirst()
-	if notes := lists.Filter(x.Findings, IsLastingNote); len(notes) == len(x.Findings) {
+	if notes := lists.Filter(x.Findings, isLastingNote); len(notes) == len(x.Findings) {
 		x.Findings = nil
 		x.noProblem()
 		x.Findings = append(x.Findings, notes...)
 	}
-	FindForecasts(x.Finder, r.Forecasts)
-	FindFailovers(x.Finder, r.AutoFailover)
-	Sort(x.Findings)
+	findForecasts(x, r.Forecasts)
+	findFailovers(x, r.AutoFailover)
+	sort(x.Findings)
 }
 
 // causes reports all conditions that can stop replication. Each result tells whether its condition does.
 func (x *finder) causes() []bool {
 	if x.Unconfirmed(x.Host) { // its links describe an earlier installation
-		return []bool{x.replacedMachine(), x.split(), FindNoSuchPrimary(x.Finder)}
+		return []bool{x.replacedMachine(), x.split(), findNoSuchPrimary(x)}
 	}
-	return []bool{x.replacedMachine(), FindMissingSize(x.Finder, x.repairCommand),
+	return []bool{x.replacedMachine(), findMissingSize(x, x.repairCommand),
 		x.primaryDisk(), x.disk(), x.otherDisk(), x.split(),
-		FindOtherVolumes(x.Finder, x.Host), x.beforeGap(), FindNoSuchPrimary(x.Finder),
-		x.logDamage(), x.emergency(), FindProtection(x.Finder, x.Host) != nil}
+		findOtherVolumes(x, x.Host), x.beforeGap(), findNoSuchPrimary(x),
+		x.logDamage(), x.emergency(), findProtection(x, x.Host) != nil}
 }
 
 // attachments reports the conditions of the devices that are open on any node.
 func (x *finder) attachments() (found bool) {
 	before := len(x.Findings)
-	FindAttachments(x.Finder, x.r.Openings, x.closeCommand)
+	findAttachments(x, x.r.Openings, x.closeCommand)
 	return len(x.Findings) > before
 }
 
-func (x *finder) role() *RoleFinder {
-	return &RoleFinder{Finder: x.Finder, Role: x.r.Role, Primaries: x.r.ActualPrimaries, SyncRest: x.r.Sync.Rest,
+func (x *finder) role() *roleFinder {
+	return &roleFinder{finder: x, Role: x.r.Role, Primaries: x.r.ActualPrimaries, SyncRest: x.r.Sync.Rest,
 		LogRest: x.r.Fetch.Rest + x.r.Replay.Rest, CloseCommand: x.closeCommand, Unreachable: x.oldPrimarySilent}
 }
 
@@ -138,15 +126,15 @@ func (x *finder) membership() bool {
 	switch {
 	case r.Kind != "member" && remote.IsDisklessClient(x.Tree, x.Res, x.Host):
 		if !x.daemon() {
-			x.Add("guest", schema.OpenOrder.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
+			x.Add(condGuest, schema.OpenOrder.Of(x.Res, x.Host).Path, "disks", x.joinWords(r.Host))
 		}
 	case r.Kind == "guest":
-		x.Add("guest", schema.Device.Of(x.Res, x.Host).Path, "disks", x.c.joinWords(r.Host))
+		x.Add(condGuest, schema.Device.Of(x.Res, x.Host).Path, "disks", x.joinWords(r.Host))
 	case r.Kind == "none":
-		if FindPlacement(x.Finder) {
+		if findPlacement(x) {
 			break
 		}
-		x.Add("outsider", "", "members", wording.List(r.Members), "disks", x.c.joinWords(r.Host))
+		x.Add(condOutsider, "", "members", wording.List(r.Members), "disks", x.joinWords(r.Host))
 	default:
 		return false
 	}
@@ -159,28 +147,28 @@ func (x *finder) leftCluster() bool {
 	if !schema.Address.Of(x.Host).Read(x.Tree).Deleted || len(hosts) == 0 {
 		return false
 	}
-	x.Add("not-in-cluster", "", "peer", hosts[0], "addr", schema.Address.Of(hosts[0]).Get(x.Tree), "root", cmp.Or(x.Root, "/mars"))
+	x.Add(condNotInCluster, "", "peer", hosts[0], "addr", schema.Address.Of(hosts[0]).Get(x.Tree), "root", cmp.Or(x.Root, "/mars"))
 	return true
 }
 
 func (x *finder) daemon() bool {
-	f := x.c.daemonFinding(x.Host)
+	f := x.daemonFinding(x.Host)
 	if f == nil {
 		return false
 	}
 	x.Findings = append(x.Findings, *f)
 	if d := x.r.Disk; d.Present != nil && !*d.Present {
-		x.Add("disk-missing", schema.Disk.Of(x.Res, x.Host).Path)
+		x.Add(condDiskMissing, schema.Disk.Of(x.Res, x.Host).Path)
 	}
 	return true
 }
 
 // daemonFinding returns the condition of marsd on host; nil if it is alive.
-func (c *Context) daemonFinding(host string) *FindingFinding {
+func (c *Context) daemonFinding(host string) *Finding {
 	link := schema.Time.Of(host).Path
 	own := host == c.Node
 	for _, h := range []string{c.Node, host} { // a node that cannot store changes knows nothing of the others
-		if f := c.treeFinding(h, "tree-unwritable", h); f != nil && !c.Contact(h).Ended {
+		if f := c.treeFinding(h, CondTreeUnwritable, h); f != nil && !c.Contact(h).Ended {
 			return f
 		}
 	}
@@ -188,13 +176,13 @@ func (c *Context) daemonFinding(host string) *FindingFinding {
 	case !own && c.checkConnection(c.Node, host).otherRelease: // it runs, and release-differs says so
 		return nil
 	case c.isNew(host):
-		return c.view().Finding(host, "daemon-awaited", link)
+		return c.Finding(host, condDaemonAwaited, link)
 	case !k.Heard:
-		return c.view().Finding(host, "daemon-never", link)
+		return c.Finding(host, condDaemonNever, link)
 	case k.Ended:
-		return c.view().Finding(host, "daemon-stopped", schema.Alive.Of(host).Path)
+		return c.Finding(host, condDaemonStopped, schema.Alive.Of(host).Path)
 	case (own && k.Silence > FreshAge) || k.Silence >= c.Window:
-		return c.view().Finding(host, "daemon-silent", link, "age", AgeText(k.Silence.Seconds())).
+		return c.Finding(host, condDaemonSilent, link, "age", wording.AgeText(k.Silence.Seconds())).
 			Worse(c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
 	return nil
@@ -206,18 +194,18 @@ const longRequest = 10 * time.Second
 func (x *finder) device() {
 	d := x.r.Device
 	if d.Error != 0 {
-		x.Add("device-failed", schema.LogError.Of(x.Res, x.Host).Path, "device", d.Path, "error", errnoPhrase(d.Error))
+		x.Add(condDeviceFailed, schema.LogError.Of(x.Res, x.Host).Path, "device", d.Path, "error", errnoPhrase(d.Error))
 	}
-	if x.c.DevicePresent(x.Host) {
-		FindRefusedClients(x.Finder)
+	if x.DevicePresent(x.Host) {
+		findRefusedClients(x)
 	}
 	if d.Users != nil && schema.HasSwap(*d.Users) {
-		x.Add("swap-on-device", schema.DeviceUsers.Of(x.Res, x.Host).Path, "device", d.Path)
+		x.Add(condSwapOnDevice, schema.DeviceUsers.Of(x.Res, x.Host).Path, "device", d.Path)
 	}
-	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.c.Window, longRequest).Seconds() {
-		x.Add("device-hangs", schema.SlowRequest.Of(x.Res, x.Host).Path, "device", d.Path,
-			"count", fmt.Sprint(d.InFlight), "age", AgeText(*d.CompletionAge)).
-			Worse(x.c.ResourceLimits().Silent.Rising(*d.CompletionAge))
+	if d.InFlight > 0 && d.CompletionAge != nil && *d.CompletionAge >= min(x.Window, longRequest).Seconds() {
+		x.Add(condDeviceHangs, schema.SlowRequest.Of(x.Res, x.Host).Path, "device", d.Path,
+			"count", fmt.Sprint(d.InFlight), "age", wording.AgeText(*d.CompletionAge)).
+			Worse(x.ResourceLimits().Silent.Rising(*d.CompletionAge))
 	}
 }
 
@@ -227,7 +215,7 @@ func (x *finder) messages(list []MessageReport, covered func(key string) bool) {
 		if m.Level == "info" || covered(m.Key) {
 			continue
 		}
-		f := x.Add("message", x.Source().Link(m.Key), "key", m.Key, "text", m.Text)
+		f := x.Add(CondMessage, x.Source().Link(m.Key), "key", m.Key, "text", m.Text)
 		if m.Level == "error" {
 			f.Worse(Critical)
 		}
@@ -243,7 +231,7 @@ func (x *finder) isCovered(key string) bool {
 	if key == message.KeyDisk && x.diskFault(x.Host) != "" {
 		return true
 	}
-	return slices.ContainsFunc(x.Findings, func(f FindingFinding) bool {
+	return slices.ContainsFunc(x.Findings, func(f Finding) bool {
 		return slices.ContainsFunc(coveredBy[key], func(name string) bool { return strings.HasPrefix(f.Name, name) })
 	})
 }
@@ -251,7 +239,7 @@ func (x *finder) isCovered(key string) bool {
 func (x *finder) noProblem() {
 	r := x.r
 	if r.Role != "Primary" {
-		x.Add("secondary-fine", schema.Replay.Of(x.Res, x.Host).Path)
+		x.Add(condSecondaryFine, schema.Replay.Of(x.Res, x.Host).Path)
 		return
 	}
 	use := "not in use"
@@ -264,7 +252,7 @@ func (x *finder) noProblem() {
 	if o, ok := remote.Writer(x.Tree, x.Res); ok && o.Host != x.Host {
 		use = "only reads while " + o.Host + " writes"
 	}
-	f := x.Add("primary-fine", schema.IsPrimary.Of(x.Res, x.Host).Path, "device", r.Device.Path, "use", use)
+	f := x.Add(condPrimaryFine, schema.IsPrimary.Of(x.Res, x.Host).Path, "device", r.Device.Path, "use", use)
 	if r.Volumes != nil {
 		f.Problem = "no problem: " + r.Host + " is primary, and the devices of its volumes are ready. In use: " + wording.List(volumesInUse(r))
 	}
@@ -272,8 +260,8 @@ func (x *finder) noProblem() {
 
 // closeCommand returns the command that ends the use of the devices of a host, or shows their users.
 func (x *finder) closeCommand(host string) string {
-	r := x.c.Report(host)
-	blockDeviceInUse := x.c.DeviceUsers(host) != ""
+	r := x.Report(host)
+	blockDeviceInUse := x.DeviceUsers(host) != ""
 	if blockDeviceInUse && lacksMountPoint(r.Device, r.Volumes) { // the socket does not show the users of a block device
 		return "marsadm view-known-device-users " + input.ShellWord(string(x.Res))
 	}
@@ -312,7 +300,7 @@ func remaining(p ProgressReport) string {
 	if p.Remaining == nil {
 		return noProgress
 	}
-	text := ", about " + AgeText(*p.Remaining)
+	text := ", about " + wording.AgeText(*p.Remaining)
 	if p.Rate > 0 {
 		text += " at " + wording.Bytes(p.Rate) + "/s"
 	}

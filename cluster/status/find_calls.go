@@ -15,8 +15,8 @@ func (x *finder) oneWayPeers(hosts []string) {
 	}
 	for _, peer := range hosts {
 		for _, way := range [][2]string{{x.Node, peer}, {peer, x.Node}} {
-			l, oneWay := x.c.cannotCallBack(way[0], way[1])
-			if oneWay && !x.c.sharesResource(peer) {
+			l, oneWay := x.cannotCallBack(way[0], way[1])
+			if oneWay && !x.sharesResource(peer) {
 				x.addNotConnected(way[0], way[1], l)
 			}
 		}

@@ -33,26 +33,26 @@ func (x *finder) disk() bool {
 	}
 	switch failure := diskstate.Kind(r.Disk.Failure); {
 	case missing != "" && slices.Contains(r.ActualPrimaries, r.Host) && x.HealthyCopy(r.Host) != "":
-		x.Add("disk-lost-primary", link, "disk", missing, "replica", x.HealthyCopy(r.Host), "live", x.liveOption(r.Host))
+		x.Add(condDiskLostPrimary, link, "disk", missing, "replica", x.HealthyCopy(r.Host), "live", x.liveOption(r.Host))
 	case missing != "":
-		x.Add("disk-missing", link, "disk", missing)
+		x.Add(condDiskMissing, link, "disk", missing)
 	case x.Unconfirmed(r.Host): // replacedMachine reports it
 	case failure == diskstate.Full:
-		x.Add("disk-full", schema.DiskError.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host), "disks", input.ShellWords(x.c.disks(r.Host)...),
+		x.Add(condDiskFull, schema.DiskError.Of(x.Res, x.Host).Path, "disk", x.anyDisk(r.Host), "disks", input.ShellWords(x.disks(r.Host)...),
 			"reserve", x.diskReserve(), "escape", x.escapeFromFullDisk())
 	case failure == diskstate.Hanging:
 		x.diskFailed(x.Source().Link(message.KeyDiskState), "it does not answer")
 	case r.Disk.Error != 0:
 		x.diskFailed(schema.DiskError.Of(x.Res, x.Host).Path, errnoPhrase(r.Disk.Error))
 	case !r.Wanted.Attach && r.Active.Attach:
-		x.Add("detaching", attach)
+		x.Add(condDetaching, attach)
 	case !r.Wanted.Attach:
-		x.Add("detached", attach)
-	case !r.Active.Attach && x.Is(schema.Resyncing, r.Host): // marsd keeps the disk closed while it prepares a resync
+		x.Add(condDetached, attach)
+	case !r.Active.Attach && x.is(schema.Resyncing, r.Host): // marsd keeps the disk closed while it prepares a resync
 		left := "up to " + wording.Bytes(member.MostChanged(x.Tree, x.Res, r.Host))
-		x.Add("sync-starting", schema.Resyncing.Of(x.Res, r.Host).Path, "left", left)
+		x.Add(CondSyncStarting, schema.Resyncing.Of(x.Res, r.Host).Path, "left", left)
 	case !r.Active.Attach && logIsIntact && !OtherDisk(x.Tree, r.Resource, r.Host):
-		x.Add("not-attached", schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.c.failedDisk(r.Host),
+		x.Add(condNotAttached, schema.IsAttached.Of(x.Res, x.Host).Path, "disk", x.failedDisk(r.Host),
 			"reason", AttachError(x.Tree, x.Res, r.Host))
 	default:
 		if fault := x.diskFault(r.Host); fault != "" {
@@ -70,7 +70,7 @@ func (x *finder) missingDisk() (path, link string) {
 		return r.Disk.Path, schema.Disk.Of(x.Res, r.Host).Path
 	}
 	for _, v := range r.Volumes {
-		if v.Disk != "" && v.SyncRest < v.SizeBytes && x.c.diskAbsent(r.Host, v.Disk) {
+		if v.Disk != "" && v.SyncRest < v.SizeBytes && x.diskAbsent(r.Host, v.Disk) {
 			return v.Disk, schema.VolumeDisk.Of(x.Res, r.Host, v.Name).Path
 		}
 	}
@@ -81,14 +81,14 @@ func (x *finder) diskFault(host string) string { return DiskFault(x.Tree, x.Res,
 
 // diskFailed reports a disk error. It never advises to discard the last good replica.
 func (x *finder) diskFailed(link, fault string) {
-	healthy, name := x.HealthyCopy(x.Host), "disk-failed"
+	healthy, condition := x.HealthyCopy(x.Host), condDiskFailed
 	switch {
 	case healthy == "":
-		name = "disk-failed-last"
+		condition = condDiskFailedLast
 	case slices.Contains(x.r.ActualPrimaries, x.Host):
-		name = "disk-failed-primary"
+		condition = condDiskFailedPrimary
 	}
-	x.Add(name, link, "disk", x.c.failedDisk(x.Host), "error", fault, "replica", healthy,
+	x.Add(condition, link, "disk", x.failedDisk(x.Host), "error", fault, "replica", healthy,
 		"reserve", x.diskReserve(), "live", x.liveOption(x.Host))
 }
 
@@ -127,18 +127,18 @@ func (x *finder) otherDisk() bool {
 		return false
 	}
 	if _, closes := verifystate.ClosingEdit(x.Tree, x.Res, r.Host); closes {
-		x.Add("disk-edited", schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host))
+		x.Add(CondDiskEdited, schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.anyDisk(r.Host))
 		return true
 	}
 	differ, places, _ := DiskDifferences(x.Tree, x.Res, r.Host)
-	healthy, name := x.BestCopy(r.Host), "disk-exchanged"
+	healthy, condition := x.BestCopy(r.Host), CondDiskExchanged
 	switch {
-	case x.c.designatedOrLast() == r.Host && healthy != "":
-		name = "disk-exchanged-primary"
-	case x.c.designatedOrLast() == r.Host:
-		name = "disk-exchanged-last"
+	case x.designatedOrLast() == r.Host && healthy != "":
+		condition = condDiskExchangedPrimary
+	case x.designatedOrLast() == r.Host:
+		condition = condDiskExchangedLast
 	}
-	x.Add(name, schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.c.anyDisk(r.Host),
+	x.Add(condition, schema.DiskDiffers.Of(x.Res, x.Host).Path, "disk", x.anyDisk(r.Host),
 		"differ", fmt.Sprint(differ), "places", fmt.Sprint(places), "replica", healthy)
 	return true
 }
@@ -155,16 +155,16 @@ func (x *finder) replacedMachine() bool {
 		return own
 	}
 	best, bytes, why := FullestCopy(t, r, lost)
-	name := "primary-replaced-ahead"
+	condition := condPrimaryReplacedAhead
 	switch {
 	case best == "":
-		name = "primary-replaced-alone"
+		condition = condPrimaryReplacedAlone
 	case bytes == 0 && why == "":
-		name = "primary-replaced"
+		condition = condPrimaryReplaced
 	case RestoredBehind(t, r, lost, best):
-		name = "primary-replaced-behind"
+		condition = condPrimaryReplacedBehind
 	}
-	x.Add(name, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", x.c.joinWords(lost), "best", best,
+	x.Add(condition, schema.Unconfirmed.Of(r, lost).Path, "lost", lost, "lostdisk", x.joinWords(lost), "best", best,
 		"missing", MissingText(bytes, why))
 	if own && lost != x.Host {
 		x.addUnconfirmed(x.Host)
@@ -173,7 +173,7 @@ func (x *finder) replacedMachine() bool {
 }
 
 func (x *finder) addUnconfirmed(member string) {
-	x.Add("unconfirmed", schema.Unconfirmed.Of(x.Res, member).Path, "member", member, "memberdisk", x.c.joinWords(member))
+	x.Add(condUnconfirmed, schema.Unconfirmed.Of(x.Res, member).Path, "member", member, "memberdisk", x.joinWords(member))
 }
 
 // sourceDiskFaulty reports, to a replica that is being copied, that the disk of the primary has errors. It returns true
@@ -185,23 +185,23 @@ func (x *finder) sourceDiskFaulty() bool {
 		return false
 	}
 	link := message.Of(x.Res, p).Link(message.KeyDisk)
-	disk := x.c.failedDisk(p)
+	disk := x.failedDisk(p)
 	if healthy := x.HealthyCopy(p); healthy != "" && healthy != x.Host {
-		x.Add("source-failing", link, "sourcedisk", disk, "error", fault, "replica", healthy, "live", x.liveOption(p))
+		x.Add(condSourceFailing, link, "sourcedisk", disk, "error", fault, "replica", healthy, "live", x.liveOption(p))
 		return false
 	}
-	x.Add("source-unreadable", link, "sourcedisk", disk, "error", fault)
+	x.Add(condSourceUnreadable, link, "sourcedisk", disk, "error", fault)
 	return x.r.Wanted.Sync && !x.r.Active.Sync
 }
 
 // DiskFault returns the last unacknowledged error of the disk of a host; "" if there is none.
-func DiskFault(t Tree, r symlinktree.Resource, host string) string {
+func DiskFault(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	return member.Read(t, r, host).DiskError()
 }
 
 // DiskDifferences reads the link DiskDiffers: how many of the sampled blocks differ, and the position that the disk
 // should have.
-func DiskDifferences(t Tree, r symlinktree.Resource, host string) (differ, places int64, at string) {
+func DiskDifferences(t symlinktree.Reader, r symlinktree.Resource, host string) (differ, places int64, at string) {
 	d, ok := member.Read(t, r, host).Difference()
 	if ok {
 		at = d.At.String()

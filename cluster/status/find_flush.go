@@ -57,7 +57,7 @@ func (x *finder) awaitsLeases(primary string) bool {
 
 // hasWaitedLong reports whether a FLUSH on primary has waited for members for some seconds.
 func (x *finder) hasWaitedLong(primary string) bool {
-	return slices.ContainsFunc(x.c.reportMessages(message.Of(x.Res, primary)), func(m MessageReport) bool {
+	return slices.ContainsFunc(x.reportMessages(message.Of(x.Res, primary)), func(m MessageReport) bool {
 		return m.Key == waitingMessage
 	})
 }
@@ -69,7 +69,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 		if m == primary {
 			continue
 		}
-		if o := x.c.obstacleOf(primary, m); o.text != "" {
+		if o := x.obstacleOf(primary, m); o.text != "" {
 			o.member = m
 			obstacles = append(obstacles, o)
 		} else {
@@ -78,14 +78,14 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	}
 	unmet := mode.Patience == 0 && len(able) < mode.Members
 	certain := primary == x.Node || !slices.ContainsFunc(obstacles, func(o obstacle) bool { return o.silent })
-	name, link := "flush-waits", schema.SyncWaiting.Of(x.Res, primary).Path
+	condition, link := CondFlushWaits, schema.SyncWaiting.Of(x.Res, primary).Path
 	switch {
 	case x.hasWaitedLong(primary), unmet && certain && schema.SyncWaiting.Of(x.Res, primary).Get(x.Tree) != 0:
 		if primary == x.Host { // an effect, whose advice is to look at the disk
-			x.Findings = slices.DeleteFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "device-hangs" })
+			x.Findings = slices.DeleteFunc(x.Findings, func(f Finding) bool { return f.Is(condDeviceHangs) })
 		}
 	case unmet && primary == x.Designated():
-		name, link = "flush-will-wait", schema.SyncMode.Of(x.Res).Path
+		condition, link = CondFlushWillWait, schema.SyncMode.Of(x.Res).Path
 	default:
 		return
 	}
@@ -96,7 +96,7 @@ func (x *finder) flush(primary string, mode symlinktree.SyncMode) {
 	if mode.Members == 1 {
 		needed = "1 other member"
 	}
-	x.Add(name, link, append(x.flushAdvice(primary, mode, obstacles), "member", primary, "primary", primary,
+	x.Add(condition, link, append(x.flushAdvice(primary, mode, obstacles), "member", primary, "primary", primary,
 		"mode", mode.String(), "needed", needed)...)
 }
 
@@ -114,7 +114,7 @@ func (x *finder) flushAdvice(primary string, mode symlinktree.SyncMode, obstacle
 	case primary != x.Designated() && x.Designated() != "": // it must not confirm writes that the new primary never gets
 		hint = ". " + x.Designated() + " is designated instead, so stop the applications on " + primary
 		command = x.closeCommand(primary)
-		if next := x.Designated(); x.Silent(next) && !x.c.is(schema.IsPrimary, next) {
+		if next := x.Designated(); x.Silent(next) && !x.is(schema.IsPrimary, next) {
 			hint += ". Or, if " + next + " stays down, on " + primary + ": marsadm failover " + res + "; " + async
 		}
 	case x.awaitsLeases(primary):
@@ -183,7 +183,7 @@ func (c *Context) obstacleOf(primary, m string) obstacle {
 // slowMembers returns the members without an obstacle for which a FLUSH waits: those that are known to lack a part of
 // the log, or else all of them.
 func (x *finder) slowMembers(able []string) (list []obstacle) {
-	if behind := slices.DeleteFunc(slices.Clone(able), func(m string) bool { return x.c.Amounts(m).FetchRest() == 0 }); len(behind) > 0 {
+	if behind := slices.DeleteFunc(slices.Clone(able), func(m string) bool { return x.Amounts(m).FetchRest() == 0 }); len(behind) > 0 {
 		able = behind
 	}
 	for _, m := range able {

@@ -17,7 +17,7 @@ import (
 
 func (x *finder) historyUnknown() {
 	if why := x.r.Unknown; why != nil {
-		x.Add("history-unknown", "", "reason", *why)
+		x.Add(condHistoryUnknown, "", "reason", *why)
 	}
 }
 
@@ -27,26 +27,26 @@ func (x *finder) beforeGap() bool {
 		return false
 	}
 	w := *x.r.BehindHole
-	if x.Is(schema.HasEmergency, w) {
+	if x.is(schema.HasEmergency, w) {
 		return x.emergencyOn(w)
 	}
-	x.Add("before-gap", schema.Replay.Of(x.Res, x.Host).Path, "behind", x.Host, "writer", w, "position", x.r.Log.Position)
+	x.Add(CondBeforeGap, schema.Replay.Of(x.Res, x.Host).Path, "behind", x.Host, "writer", w, "position", x.r.Log.Position)
 	return true
 }
 
 func (x *finder) emergency() bool {
-	if slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "emergency" }) {
+	if slices.ContainsFunc(x.Findings, func(f Finding) bool { return f.Is(CondEmergency) }) {
 		return true
 	}
 	p := cmp.Or(x.Designated(), x.Host)
-	if !x.Is(schema.HasEmergency, p) {
+	if !x.is(schema.HasEmergency, p) {
 		return false
 	}
 	return x.emergencyOn(p)
 }
 
-// LogStopLevel is the level of actual-H/emergency at which primaries go into emergency mode.
-const LogStopLevel = 4
+// logStopLevel is the level of actual-H/emergency at which primaries go into emergency mode.
+const logStopLevel = 4
 
 // EmergencyMessage returns the message that marsd of host publishes in emergency mode.
 func EmergencyMessage(res, host, cause string) string {
@@ -66,7 +66,7 @@ func (x *finder) emergencyOn(host string) bool {
 	limit := schema.EmergencyLimit.Of(x.Res, host).Get(x.Tree)
 	level := schema.SpaceLevel.Of(host).Get(x.Tree)
 	switch {
-	case level < LogStopLevel && limit > 0 && (cause == "" || reason.Code == message.EmergencyLimit):
+	case level < logStopLevel && limit > 0 && (cause == "" || reason.Code == message.EmergencyLimit):
 		cause = fmt.Sprintf("less than its emergency limit of %d%% of the space for logs is free", limit)
 		command = "marsadm set-emergency-limit " + x.r.Resource + " 0"
 	case cause != "" && level == 0: // it will end without a command
@@ -76,13 +76,13 @@ func (x *finder) emergencyOn(host string) bool {
 		cause = cmp.Or(cause, "its file system for logs is full")
 		full = host == x.Host
 		if host == x.Node {
-			use, command, at = x.c.spaceUse(host)
+			use, command, at = x.spaceUse(host)
 		} else {
 			use = ". The action shows what fills the file system"
 		}
 	}
-	x.Add("emergency", schema.HasEmergency.Of(x.Res, host).Path, "writer", host, "reason", cause, "use", use,
-		"command", command, "at", at).LogSpaceFull = full
+	x.Add(CondEmergency, schema.HasEmergency.Of(x.Res, host).Path, "writer", host, "reason", cause, "use", use,
+		"command", command, "at", at).logSpaceFull = full
 	return true
 }
 
@@ -97,23 +97,23 @@ func (x *finder) logDamage() bool {
 	if otherIsLost || primaryLacksDisk {
 		return false // there is no disk to copy: another finding has the advice about the primary
 	}
-	switch refused := x.c.refusedLog(r.Host); {
+	switch refused := x.refusedLog(r.Host); {
 	case refused != "":
 		x.logRefused(refused)
 	case r.Log.Damage != "":
 		at, lost := OwnDamage(x.Tree, x.Res, r.Host)
-		name := "log-damaged-primary"
+		condition := condLogDamagedPrimary
 		best, lacks, why := FullestCopy(x.Tree, x.Res, r.Host)
 		if p := r.DesignatedPrimary; p != nil && *p != r.Host {
-			name = "log-damaged"
+			condition = CondLogDamaged
 		} else if best != "" && lacks == 0 && why == "" {
-			name = "log-damaged-elsewhere"
+			condition = condLogDamagedElsewhere
 		}
-		x.Add(name, schema.LogDamage.Of(x.Res, x.Host).Path, "position", at, "bytes", fmt.Sprint(lost), "best", best)
+		x.Add(condition, schema.LogDamage.Of(x.Res, x.Host).Path, "position", at, "bytes", fmt.Sprint(lost), "best", best)
 	case r.Log.ReplayCode != nil && *r.Log.ReplayCode < 0:
 		x.copyDamage()
 	case r.Orphan && r.BehindHole == nil && r.Split == nil && x.logLost():
-		x.Add("log-missing", schema.Replay.Of(x.Res, x.Host).Path, "position", r.Log.Position)
+		x.Add(CondLogMissing, schema.Replay.Of(x.Res, x.Host).Path, "position", r.Log.Position)
 	default:
 		return false
 	}
@@ -135,7 +135,7 @@ func (x *finder) logLost() bool {
 func (x *finder) copyDamage() {
 	r, p := x.r, x.Designated()
 	at := schema.Replay.Of(x.Res, r.Host).Get(x.Tree)
-	name := "replay-damaged"
+	condition := CondReplayDamaged
 	where := ""
 	best := ""
 	l := connection{command: "marsadm view --watch " + r.Resource, commandHost: r.Host,
@@ -144,44 +144,44 @@ func (x *finder) copyDamage() {
 	case x.Message(message.KeyRefetch).Text != "":
 		where = "The log is damaged at its source, too"
 		if disk, ok := schema.Replay.Of(x.Res, p).Lookup(x.Tree); ok && disk.Log() == at.Log() {
-			name = "replay-damaged-source" // a new copy of that disk would also start before the damage
+			condition = condReplayDamagedSource // a new copy of that disk would also start before the damage
 		}
 	case number == -int64(syscall.ENOENT) && p != r.Host:
-		name = "log-missing"
+		condition = CondLogMissing
 	case number == -int64(syscall.ENOENT):
 		where = "The log is not on " + r.Host
 	case number == -int64(syscall.EIO):
 		where = "The log cannot be read on " + r.Host
 	default:
-		name = "replay-refetch"
+		condition = condReplayRefetch
 		x.primarySilent()
-		if x.c.Contact(at.Origin).Within(x.c.silenceLimit()) {
+		if x.Contact(at.Origin).Within(x.silenceLimit()) {
 			break
 		}
-		l = x.c.checkConnection(r.Host, at.Origin)
+		l = x.checkConnection(r.Host, at.Origin)
 		l.hint = ", as soon as " + at.Origin + " is back"
 		if p == r.Host {
-			l.hint += ". If it stays down, discard the writes after the damage: " + ForcedFailoverOf(r.Resource)
+			l.hint += ". If it stays down, discard the writes after the damage: " + forcedFailoverOf(r.Resource)
 		}
 	}
 	switch {
 	case !r.Wanted.Fetch && p != r.Host:
-		name = "replay-damaged-paused"
-	case p == r.Host && name != "replay-refetch":
-		name = "replay-damaged-primary"
+		condition = condReplayDamagedPaused
+	case p == r.Host && condition != condReplayRefetch:
+		condition = condReplayDamagedPrimary
 		best = x.HealthyCopy(p)
-		if best != "" && x.c.history().Relate(best, p).Kind == history.Ahead {
-			name = "replay-damaged-elsewhere"
+		if best != "" && x.history().Relate(best, p).Kind == history.Ahead {
+			condition = condReplayDamagedElsewhere
 		}
 	}
-	x.Add(name, schema.ReplayCode.Of(x.Res, x.Host).Path, "position", r.Log.Position,
+	x.Add(condition, schema.ReplayCode.Of(x.Res, x.Host).Path, "position", r.Log.Position,
 		"error", ErrnoText(r.Log.ReplayText), "where", where, "best", best, "hint", l.hint, "command", l.command,
 		"at", l.commandHost)
 }
 
 // OwnDamage returns the position at which host's own log is damaged, and the number of bytes of log after it; empty if
 // it is not damaged.
-func OwnDamage(t Tree, r symlinktree.Resource, host string) (at string, lost int64) {
+func OwnDamage(t symlinktree.Reader, r symlinktree.Resource, host string) (at string, lost int64) {
 	switch d := schema.LogDamage.Of(r, host).Read(t); d.State {
 	case schema.Present:
 		return d.V.At.String(), d.V.Lost
@@ -200,13 +200,13 @@ func (x *finder) broken(list []BrokenReport) {
 		if value != "" {
 			value = ": " + strconv.Quote(value)
 		}
-		x.Add("broken-link", b.Path, "error", b.Error, "value", value, "command", command, "at", at)
+		x.Add(CondBrokenLink, b.Path, "error", b.Error, "value", value, "command", command, "at", at)
 	}
 }
 
 // valueInForce returns the value that marsd uses instead of a broken link; empty if there is none.
 func (x *finder) valueInForce(path string) string {
-	c := *x.c
+	c := *x.Context
 	c.Host = x.Host
 	if text, _ := c.InForce().Tree.Get(path); symlinktree.CheckValue(path, text) == nil {
 		return text
@@ -243,21 +243,21 @@ func (c *Context) refusedLog(host string) string { return c.stateOf(host).Refuse
 func (x *finder) logRefused(text string) {
 	link, p := x.Source().Link(message.KeyRefused), x.Designated()
 	if p != "" && p != x.Host {
-		x.Add("log-refused", link, "text", text)
+		x.Add(CondLogRefused, link, "text", text)
 		return
 	}
 	best := x.replacement()
 	if best == "" {
-		x.Add("log-refused-last", link, "text", text)
+		x.Add(condLogRefusedLast, link, "text", text)
 		return
 	}
 	res, hint := x.r.Resource, ""
-	command := ForcedFailoverOf(res)
-	if x.r.Split == nil && isAhead(x.c.history(), best, x.Host) && schema.ReplayCode.Of(x.Res, x.Host).Get(x.Tree).Code < 0 {
+	command := forcedFailoverOf(res)
+	if x.r.Split == nil && isAhead(x.history(), best, x.Host) && schema.ReplayCode.Of(x.Res, x.Host).Get(x.Tree).Code < 0 {
 		command = "marsadm primary " + res // it waits for the position of any other primary
 	}
 	if !x.reachable(best) {
 		hint = ". The action needs " + best + ", which is unreachable"
 	}
-	x.Add("log-refused-primary", link, "text", text, "best", best, "command", command, "hint", hint)
+	x.Add(condLogRefusedPrimary, link, "text", text, "best", best, "command", command, "hint", hint)
 }

@@ -13,7 +13,7 @@ import (
 
 // replicas reports problems of the other members that prevent their promotion.
 func (x *finder) replicas() {
-	limits := x.c.ResourceLimits()
+	limits := x.ResourceLimits()
 	for _, m := range x.r.Replicas {
 		if x.replicaStanding(m) {
 			continue
@@ -46,7 +46,7 @@ func (x *finder) replicaStanding(m ReplicaReport) bool {
 		return true
 	}
 	if x.r.Role == "Primary" && !x.r.Emergency && BehindHole(x.Tree, x.r.Resource, m.Host) != "" {
-		x.Add("replica-before-gap", schema.Replay.Of(x.Res, m.Host).Path, "member", m.Host)
+		x.Add(CondReplicaBeforeGap, schema.Replay.Of(x.Res, m.Host).Path, "member", m.Host)
 	}
 	return x.explainSilence(m.Host)
 }
@@ -57,15 +57,15 @@ func (x *finder) replicaContact(m ReplicaReport) bool {
 	if m.Host == x.Designated() {
 		x.oneWayConnection(m)
 		if m.State != nil {
-			FindOtherVolumes(x.Finder, m.Host)
+			findOtherVolumes(x, m.Host)
 		}
 		return true
 	}
 	if m.Stopped {
-		x.Add("replica-stopped", schema.Alive.Of(m.Host).Path, "member", m.Host)
+		x.Add(CondReplicaStopped, schema.Alive.Of(m.Host).Path, "member", m.Host)
 		return true
 	}
-	if x.silentMember(m.Host, "replica-unheard", "replica-silent") {
+	if x.silentMember(m.Host, CondReplicaUnheard, CondReplicaSilent) {
 		return true
 	}
 	x.oneWayConnection(m)
@@ -75,14 +75,14 @@ func (x *finder) replicaContact(m ReplicaReport) bool {
 // replicaStorage reports problems of the volumes, the disks and the space of a secondary. It returns true if its lag
 // does not count.
 func (x *finder) replicaStorage(m ReplicaReport) bool {
-	if slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "join-unfinished" && f.About == m.Host }) {
+	if slices.ContainsFunc(x.Findings, func(f Finding) bool { return f.Is(condJoinUnfinished) && f.About == m.Host }) {
 		return true // its switches and its position are incomplete
 	}
-	if FindOtherVolumes(x.Finder, m.Host) {
+	if findOtherVolumes(x, m.Host) {
 		return true
 	}
 	x.unusable(m.Host)
-	FindVolumeDisks(x.Finder, m.Host, x.c.severalVolumes(m.Host))
+	findVolumeDisks(x, m.Host, x.severalVolumes(m.Host))
 	x.spaceLow(m)
 	syncs := x.syncing(m.Host)
 	return syncs && x.Lacking(m.Host) == nil // otherwise it can be promoted
@@ -92,9 +92,9 @@ func (x *finder) replicaStorage(m ReplicaReport) bool {
 func (x *finder) replicaLag(m ReplicaReport, limits *Limits) {
 	late := Info
 	if m.Lag != nil {
-		late = limits.Lag.Rising(*m.Lag - x.c.intendedDelay(m.Host))
+		late = limits.Lag.Rising(*m.Lag - x.intendedDelay(m.Host))
 	}
-	if f := FindProtection(x.Finder, m.Host); f != nil {
+	if f := findProtection(x, m.Host); f != nil {
 		f.Worse(late)
 	} else if f := x.paused(m.Host); f != nil {
 		f.Worse(late)
@@ -106,7 +106,7 @@ func (x *finder) replicaLag(m ReplicaReport, limits *Limits) {
 // isLagExplained reports whether another finding has the cause of a member's lag: a split brain, or a gap.
 func (x *finder) isLagExplained(member string) bool {
 	reportsGap := x.r.Role == "Primary" || x.r.BehindHole != nil
-	return diverged(x.c.history(), member, x.Designated()) || (reportsGap && x.c.BehindHole(member) != "")
+	return diverged(x.history(), member, x.Designated()) || (reportsGap && x.BehindHole(member) != "")
 }
 
 // logsKept is the part of an effect that does not hold for a copy for which the members keep no more logs.
@@ -114,11 +114,11 @@ const logsKept = ", and logs are kept for it"
 
 // syncing reports the resync of a reachable member, with the findings that this member has itself.
 func (x *finder) syncing(node string) bool {
-	if x.c.SyncRest(node) == 0 || !x.Is(schema.Attach, node) {
+	if x.SyncRest(node) == 0 || !x.is(schema.Attach, node) {
 		return false
 	}
 	if member.SyncPauses(x.Tree, x.Res, node) {
-		return true // FindAbsence reports it
+		return true // findAbsence reports it
 	}
 	if p := x.Designated(); p != "" && p != x.Host {
 		if reported := x.secretDiffers(p); reported {
@@ -127,7 +127,7 @@ func (x *finder) syncing(node string) bool {
 	}
 	y := x.finderFor(node)
 	y.sync()
-	if len(y.Findings) > 0 && slices.Contains(sourceConditions, y.Findings[0].Name) {
+	if len(y.Findings) > 0 && y.Findings[0].in(aboutSource) {
 		y.Findings = y.Findings[1:] // the findings about the primary cover it
 	}
 	x.adopt(y.Findings, Warning)
@@ -136,33 +136,33 @@ func (x *finder) syncing(node string) bool {
 
 // paused reports a reachable member on which a switch is off that it needs, with the conditions that this member finds
 // itself.
-func (x *finder) paused(m string) *FindingFinding {
-	add := func(name string, by schema.Flag, left int64) *FindingFinding {
-		f := x.Add(name, by.Of(x.Res, m).Path, "host", m, "member", m, "left", wording.Bytes(left))
+func (x *finder) paused(m string) *Finding {
+	add := func(condition *Condition, by schema.Flag, left int64) *Finding {
+		f := x.Add(condition, by.Of(x.Res, m).Path, "host", m, "member", m, "left", wording.Bytes(left))
 		f.State = "" // the state words belong to the host of the report
 		return f
 	}
-	switch a := x.c.Amounts(m); {
-	case x.c.isOff(schema.Attach, m):
-		return add("detached", schema.Attach, 0)
-	case x.c.isOff(schema.Connect, m):
+	switch a := x.Amounts(m); {
+	case x.isOff(schema.Attach, m):
+		return add(condDetached, schema.Attach, 0)
+	case x.isOff(schema.Connect, m):
 		f := x.fetchPaused(m, wording.Bytes(a.FetchRest()))
 		f.State = ""
 		return f
-	case x.c.isOff(schema.AllowReplay, m):
-		return add("replay-paused", schema.AllowReplay, a.ReplayRest())
+	case x.isOff(schema.AllowReplay, m):
+		return add(condReplayPaused, schema.AllowReplay, a.ReplayRest())
 	}
 	return nil
 }
 
 // behind reports a member whose disk is old. Writes in its log are not lost.
-func (x *finder) behind(m ReplicaReport) *FindingFinding {
-	link, age := schema.Replay.Of(x.Res, m.Host).Path, AgeText(*m.Lag)
-	lacks, log := x.missingLogAge(m.Host, x.c.Amounts(m.Host).FetchRest())
+func (x *finder) behind(m ReplicaReport) *Finding {
+	link, age := schema.Replay.Of(x.Res, m.Host).Path, wording.AgeText(*m.Lag)
+	lacks, log := x.missingLogAge(m.Host, x.Amounts(m.Host).FetchRest())
 	if lacks {
-		return x.Add("replica-behind", link, "member", m.Host, "age", age)
+		return x.Add(CondReplicaBehind, link, "member", m.Host, "age", age)
 	}
-	return x.Add("replica-not-replayed", link, "member", m.Host, "age", age, "log", log)
+	return x.Add(CondReplicaNotReplayed, link, "member", m.Host, "age", age, "log", log)
 }
 
 // fetchStopLevel is the level of actual-H/emergency at which secondaries stop fetching.
@@ -172,30 +172,30 @@ const fetchStopLevel = 3
 func (x *finder) spaceLow(m ReplicaReport) {
 	link := schema.SpaceLevel.Of(m.Host)
 	if level := link.Get(x.Tree); level >= fetchStopLevel && x.Alive(m.Host) {
-		x.Add("replica-full", link.Path, "member", m.Host, "level", fmt.Sprint(level))
+		x.Add(condReplicaFull, link.Path, "member", m.Host, "level", fmt.Sprint(level))
 	}
 }
 
 // unusable reports a reachable member that cannot be promoted, because its disk or log has an error, or its disk cannot
 // be opened.
 func (x *finder) unusable(host string) {
-	if slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "replica-unusable" && f.About == host }) {
+	if slices.ContainsFunc(x.Findings, func(f Finding) bool { return f.Is(condReplicaUnusable) && f.About == host }) {
 		return
 	}
 	r := x.Res
 	state := x.Member(host)
 	switch disk := schema.DiskError.Of(r, host); {
 	case state.Has(member.OtherDisk):
-		x.Add("replica-unusable", schema.DiskDiffers.Of(r, host).Path, "member", host, "state", x.c.Diskstate(host))
+		x.Add(condReplicaUnusable, schema.DiskDiffers.Of(r, host).Path, "member", host, "state", x.Diskstate(host))
 	case state.Has(member.DiskFails):
-		x.Add("replica-unusable", disk.Path, "member", host, "state", x.c.Diskstate(host))
+		x.Add(condReplicaUnusable, disk.Path, "member", host, "state", x.Diskstate(host))
 	case state.Has(member.LogRefused):
-		x.Add("replica-unusable", message.Of(r, host).Link(message.KeyRefused), "member", host,
-			"state", "replay has refused a log ("+x.c.refusedLog(host)+")")
+		x.Add(condReplicaUnusable, message.Of(r, host).Link(message.KeyRefused), "member", host,
+			"state", "replay has refused a log ("+x.refusedLog(host)+")")
 	case state.Has(member.ReplayStopped):
-		x.Add("replica-unusable", schema.ReplayCode.Of(r, host).Path, "member", host, "state", x.c.Diskstate(host))
-	case x.Is(schema.Attach, host) && !x.Is(schema.IsAttached, host) && x.longUnattached(host):
-		x.Add("replica-unusable", schema.IsAttached.Of(r, host).Path, "member", host,
-			"state", x.c.Diskstate(host)+AttachError(x.Tree, r, host))
+		x.Add(condReplicaUnusable, schema.ReplayCode.Of(r, host).Path, "member", host, "state", x.Diskstate(host))
+	case x.is(schema.Attach, host) && !x.is(schema.IsAttached, host) && x.longUnattached(host):
+		x.Add(condReplicaUnusable, schema.IsAttached.Of(r, host).Path, "member", host,
+			"state", x.Diskstate(host)+AttachError(x.Tree, r, host))
 	}
 }

@@ -11,44 +11,44 @@ func (c *Context) NodeFindings(n *NodeReport) []Finding {
 	node := c.about("", c.Host)
 	x := newFinder(node, &Report{Host: n.Host})
 	x.leftCluster()
-	if f := node.treeFinding(n.Host, "tree-unwritable", n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
+	if f := node.treeFinding(n.Host, CondTreeUnwritable, n.Host); f != nil && c.Contact(n.Host).Ended { // else it is the DaemonFinding
 		x.Findings = append(x.Findings, *f)
 	}
 	if c.TreeFault(n.Host) == "" { // else the links about space are out of date
 		x.space(n)
 		x.inodes(n)
-		FindPools(x.Finder)
-		FindTargets(x.Finder)
-		FindEndedMemberships(x.Finder)
-		FindVoters(x.Finder, n.Voters)
-		FindOverdueDrains(x.Finder, n.Hosts)
-		FindUnfinishedCommands(x.Finder)
-		FindFailingDestinations(x.Finder)
+		findPools(x)
+		findTargets(x)
+		findEndedMemberships(x)
+		findVoters(x, n.Voters)
+		findOverdueDrains(x, n.Hosts)
+		findUnfinishedCommands(x)
+		findFailingDestinations(x)
 	}
 	for _, h := range n.Hosts { // a wrong clock and an old secret concern all nodes
-		FindOldSecret(x.Finder, h)
+		findOldSecret(x, h)
 		source := message.OfNode(h)
 		if text := source.Get(c.Tree, message.KeyClock).Text; text != "" && c.Alive(h) {
-			x.Add("clock-off", source.Link(message.KeyClock), "text", text, "member", h)
+			x.Add(CondClockOff, source.Link(message.KeyClock), "text", text, "member", h)
 		}
 	}
-	FindRefusedNodes(x.Finder, n.Hosts)
+	findRefusedNodes(x, n.Hosts)
 	x.oneWayPeers(n.Hosts)
 	x.broken(n.Broken)
 	x.messages(n.Messages, func(key string) bool {
 		brokenReported := key == message.KeyBroken && len(n.Broken) > 0
-		return brokenReported || key == message.KeyClock || key == message.KeyTree || IsAdmissionMessage(key)
+		return brokenReported || key == message.KeyClock || key == message.KeyTree || isAdmissionMessage(key)
 	})
-	return node.excuseDrained(publicFindings("", x.Findings...))
+	return node.excuseDrained(x.Findings)
 }
 
 // notes explains the rights and duties of the host, and what limits its traffic. They are no problems.
 func (c *Context) notes(n *NodeReport) (list []string) {
-	x := &Finder{View: c.view(), Host: c.Host}
-	FindRightsNotes(x)
-	FindEvacuationNotes(x)
-	FindProtectionNotes(x)
-	FindTargetNotes(x)
+	x := &finder{Context: c, Res: c.Resource(), Host: c.Host}
+	findRightsNotes(x)
+	findEvacuationNotes(x)
+	findProtectionNotes(x)
+	findTargetNotes(x)
 	findSaturations(x, n.Saturated)
 	for _, f := range x.Findings {
 		list = append(list, f.Problem+"; "+f.Effect)
@@ -59,7 +59,7 @@ func (c *Context) notes(n *NodeReport) (list []string) {
 // DaemonFinding returns the condition of marsd on the host; nil if it is alive.
 func (c *Context) DaemonFinding() *Finding {
 	if f := c.about("", c.Host).daemonFinding(c.Host); f != nil {
-		return &c.about("", c.Host).excuseDrained(publicFindings("", *f))[0]
+		return &c.about("", c.Host).excuseDrained([]Finding{*f})[0]
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 
 // finderFor returns a finder for another member, based on what this node knows about it.
 func (x *finder) finderFor(host string) *finder {
-	c := x.c.about(x.c.Res, host)
+	c := x.about(x.Context.Res, host)
 	y := newFinder(c, c.Report(host))
 	y.reported = x.reported
 	return y
@@ -22,7 +22,7 @@ func (x *finder) finderFor(host string) *finder {
 
 // adopt adds findings for another member with at least this severity. They get no state word, because that belongs to
 // the host of the report.
-func (x *finder) adopt(found []FindingFinding, least Severity) {
+func (x *finder) adopt(found []Finding, least Severity) {
 	for _, f := range found {
 		if f.Severity >= least {
 			f.State, f.Host = "", x.Host
@@ -49,7 +49,7 @@ func (x *finder) primaryDisk() bool {
 		y := x.finderFor(p)
 		y.disk()
 		x.adopt(y.Findings, Critical)
-	case x.servesNothing(p), x.c.refusedLog(p) != "":
+	case x.servesNothing(p), x.refusedLog(p) != "":
 		y := x.finderFor(p)
 		damaged := y.logDamage()
 		if !damaged && y.r.Role == "NotYetPrimary" && y.r.Active.Attach {
@@ -81,11 +81,11 @@ func (x *finder) withoutDisk(p string) bool {
 	other := OtherDisk(t, x.r.Resource, p)
 	damage := schema.LogDamage.Of(r, p).Read(t).State
 	switch {
-	case Unconfirmed(t, x.r.Resource, p), !x.servesNothing(p), x.Is(schema.IsAttached, p), !x.Is(schema.Attach, p):
+	case Unconfirmed(t, x.r.Resource, p), !x.servesNothing(p), x.is(schema.IsAttached, p), !x.is(schema.Attach, p):
 		return false
 	case other && p == x.Host: // otherDisk reports more
 		return false
-	case damage == schema.Present, damage == schema.Broken, schema.ReplayCode.Of(x.Res, p).Get(x.Tree).Code < 0, x.c.refusedLog(p) != "": // logDamage reports it
+	case damage == schema.Present, damage == schema.Broken, schema.ReplayCode.Of(x.Res, p).Get(x.Tree).Code < 0, x.refusedLog(p) != "": // logDamage reports it
 		return false
 	}
 	reason := ": it is a different disk, or empty"
@@ -93,25 +93,25 @@ func (x *finder) withoutDisk(p string) bool {
 		reason = AttachError(t, r, p)
 	}
 	healthy := x.HealthyCopy(p)
-	name := "primary-without-disk"
+	condition := condPrimaryWithoutDisk
 	lacks := ""
 	bytes, why := Lacks(t, r, healthy, p)
 	recovered, known := schema.LogRecovered.Of(r, p).Lookup(t)
 	complete := recovered || !known // the other member can fetch what it lacks
 	switch {
 	case healthy == "":
-		name = "primary-without-disk-alone"
+		condition = condPrimaryWithoutDiskAlone
 	case (bytes > 0 && !complete) || why != "":
-		name = "primary-without-disk-ahead"
+		condition = condPrimaryWithoutDiskAhead
 		lacks = healthy + " lacks " + MissingText(bytes, why) + " that " + p + " had written"
 	case !other && !complete:
-		name = "primary-without-disk-ahead"
+		condition = condPrimaryWithoutDiskAhead
 		lacks = healthy + " has every write that " + p + " had reported to the cluster, but may lack later writes"
 	}
-	f := x.Add(name, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.c.disks(p)...), "replica", healthy,
+	f := x.Add(condition, schema.IsAttached.Of(r, p).Path, "lost", p, "lostdisk", input.ShellWords(x.disks(p)...), "replica", healthy,
 		"lacks", lacks, "reason", reason)
 	f.About = p
-	if x.c.isOff(schema.Connect, healthy) && name == "primary-without-disk" {
+	if x.isOff(schema.Connect, healthy) && condition == condPrimaryWithoutDisk {
 		f.Action = "marsadm resume-fetch " + x.r.Resource + "; " + f.Action
 	}
 	return true
@@ -119,7 +119,7 @@ func (x *finder) withoutDisk(p string) bool {
 
 // AttachError returns the message of marsd of host about a disk that it cannot open, after a colon; "" if there is
 // none.
-func AttachError(t Tree, r symlinktree.Resource, host string) string {
+func AttachError(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	if s := member.Read(t, r, host); s.Has(member.CannotOpen) {
 		return ": " + s.DiskMessage().Brief()
 	}
@@ -128,16 +128,16 @@ func AttachError(t Tree, r symlinktree.Resource, host string) string {
 
 // unserved reports a resource of which no running member has a complete copy, unless a critical finding tells more.
 func (x *finder) unserved() (found bool) {
-	told := slices.ContainsFunc(x.Findings, func(f FindingFinding) bool {
-		return f.Severity == Critical && !slices.Contains(daemonConditions, f.Name)
+	told := slices.ContainsFunc(x.Findings, func(f Finding) bool {
+		return f.Severity == Critical && !f.in(aboutDaemon)
 	})
-	if f := x.c.unservedFinding(); f != nil && !told {
+	if f := x.unservedFinding(); f != nil && !told {
 		x.Findings, found = append(x.Findings, *f), true
 	}
 	return found
 }
 
-func (c *Context) unservedFinding() *FindingFinding {
+func (c *Context) unservedFinding() *Finding {
 	t, r := c.Tree, c.Resource()
 	members := trust.FullMembers(t, r)
 	serves := func(m string) bool {
@@ -153,7 +153,7 @@ func (c *Context) unservedFinding() *FindingFinding {
 	if blind || !schema.Size.Of(r).Exists(t) || slices.ContainsFunc(members, serves) || needsNoCopy {
 		return nil
 	}
-	return c.view().Finding(c.Node, "no-living-copy", schema.Primary.Of(r).Path, "members", wording.List(members))
+	return c.Finding(c.Node, CondNoLivingCopy, schema.Primary.Of(r).Path, "members", wording.List(members))
 }
 
 // Unserved returns a finding for each resource that no running member can serve. It leaves out those whose findings the
@@ -166,7 +166,7 @@ func (c *Context) Unserved(reported []string) (list []Finding) {
 			continue
 		}
 		if f := one.unservedFinding(); f != nil {
-			list = append(list, publicFindings(one.Res, *f)...)
+			list = append(list, *f)
 		}
 	}
 	return list

@@ -22,7 +22,7 @@ func (x *finder) replication() {
 		return
 	}
 	if x.Lacking(r.Host) != nil {
-		AddSync(x.Finder, "sync-running", schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to catch up with the latest writes")
+		addSync(x, CondSyncRunning, schema.SyncPos.Of(x.Res, r.Host).Path, "progress", ": replay has to catch up with the latest writes")
 		return
 	}
 	for i := range x.Findings[first:] { // what delays replay is also the cause of the inconsistency
@@ -30,9 +30,9 @@ func (x *finder) replication() {
 			f.Worse(Critical)
 		}
 	}
-	f := x.Add("not-consistent", schema.SyncPos.Of(x.Res, x.Host).Path)
-	if delay := x.c.replayDelay(r.Host); delay > 0 {
-		f.Effect += fmt.Sprintf(". Its replay is delayed by %s; marsadm set-replay-delay %s 0 removes the delay", SpanText(delay), r.Resource)
+	f := x.Add(CondNotConsistent, schema.SyncPos.Of(x.Res, x.Host).Path)
+	if delay := x.replayDelay(r.Host); delay > 0 {
+		f.Effect += fmt.Sprintf(". Its replay is delayed by %s; marsadm set-replay-delay %s 0 removes the delay", wording.SpanText(delay), r.Resource)
 	}
 }
 
@@ -47,10 +47,10 @@ func (x *finder) sync() {
 	left := wording.Bytes(r.Sync.Rest)
 	switch {
 	case !r.Wanted.Sync:
-		AddSync(x.Finder, "sync-paused", schema.AllowSync.Of(x.Res, x.Host).Path, "left", left,
+		addSync(x, condSyncPaused, schema.AllowSync.Of(x.Res, x.Host).Path, "left", left,
 			"done", fmt.Sprintf("%.0f %%", math.Floor(100*r.Sync.Progress())))
 	case r.Active.Sync:
-		AddSync(x.Finder, "sync-running", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left,
+		addSync(x, CondSyncRunning, schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left,
 			"remaining", remaining(r.Sync), "progress", ", "+left+" left"+remaining(r.Sync))
 	default:
 		x.syncWaiting(left)
@@ -67,10 +67,10 @@ func (x *finder) advisePrimaryFirst() {
 	last := schema.LastPrimary.Of(x.Res).Get(x.Tree)
 	for i := range x.Findings {
 		f := &x.Findings[i]
-		attachesForSync := f.Action == "marsadm up"+res && f.Name == "detached" && x.c.SyncRest(f.On) > 0
+		attachesForSync := f.Action == "marsadm up"+res && f.Is(condDetached) && x.SyncRest(f.On) > 0
 		resumes := f.Action == "marsadm resume-sync"+res || attachesForSync
-		verifies := IsAboutVerify(f.Name)
-		invalidates := f.Action == "marsadm invalidate"+res && !x.SplitBrain()
+		verifies := isAboutVerify(f.Name)
+		invalidates := f.Action == "marsadm invalidate"+res && !x.Split().Found
 		if !resumes && !verifies && !invalidates {
 			continue
 		}
@@ -89,7 +89,7 @@ func (x *finder) advisePrimaryFirst() {
 		f.Effect += fmt.Sprintf(". A %s needs a primary. Afterwards run on %s: %s", work, f.On, f.Action)
 		f.Action = "marsadm primary" + res
 		f.On = source
-		if x.c.isOff(schema.Attach, source) {
+		if x.isOff(schema.Attach, source) {
 			f.Action = "marsadm up" + res + "; " + f.Action
 		}
 	}
@@ -97,15 +97,15 @@ func (x *finder) advisePrimaryFirst() {
 
 func (x *finder) syncWaiting(left string) {
 	p := x.Designated()
-	l := x.c.checkConnection(x.Host, p)
+	l := x.checkConnection(x.Host, p)
 	if x.secretDiffers(p) {
 		x.Findings[len(x.Findings)-1].Worse(Critical)
 		return
 	}
-	if k := x.c.Contact(p); l.reason == "" && p != "" && !k.Within(x.c.silenceLimit()) {
+	if k := x.Contact(p); l.reason == "" && p != "" && !k.Within(x.silenceLimit()) {
 		l.reason = ": the primary " + p + " is unreachable"
 		if k.Heard {
-			l.reason = ": the primary " + p + " has been unreachable for " + AgeText(k.Silence.Seconds())
+			l.reason = ": the primary " + p + " has been unreachable for " + wording.AgeText(k.Silence.Seconds())
 		}
 	}
 	begun := x.Stamp(schema.AllowSync.Of(x.Res, x.Host).Path)
@@ -115,18 +115,18 @@ func (x *finder) syncWaiting(left string) {
 	if l.reason != "" {
 		x.reported[p] = true
 	} else if x.Age(begun) <= FreshAge {
-		AddSync(x.Finder, "sync-starting", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
+		addSync(x, CondSyncStarting, schema.SyncStatus.Of(x.Res, x.Host).Path, "left", left, "progress", ", "+left+" left")
 		return
 	} else {
 		m := x.Message(message.KeySyncStart, message.KeySyncStalled)
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 		l.hint = ". Look in the journal for an error about the resync"
-		l.reason = Quote(m)
-		back, oneWay := x.c.cannotCallBack(p, x.Host)
+		l.reason = quote(m)
+		back, oneWay := x.cannotCallBack(p, x.Host)
 		switch {
 		case m.Reason.Code == message.Queued:
-			AddSync(x.Finder, "sync-queued", x.Source().Link(message.KeySyncStart), "left", left,
+			addSync(x, CondSyncQueued, x.Source().Link(message.KeySyncStart), "left", left,
 				"progress", " when its turn has come, "+left+" left")
 			return
 		case l.reason == "" && oneWay: // so the primary may not know this member
@@ -139,7 +139,7 @@ func (x *finder) syncWaiting(left string) {
 			l.reason = ": it waits for its turn (sync-limit), or for " + wording.List([]string{p})
 		}
 	}
-	AddSync(x.Finder, "sync-waiting", schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
+	addSync(x, condSyncWaiting, schema.IsSyncing.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
@@ -160,7 +160,7 @@ func (x *finder) fetch() {
 	case r.Fetch.Rest > 0 && !r.Active.Fetch && !x.awaitsRelay():
 		x.fetchStalled(left)
 	case r.Fetch.Rest > 0:
-		x.Add("fetch-running", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "remaining", x.logRemaining(BottleneckFetch, r.Fetch))
+		x.Add(condFetchRunning, schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "remaining", x.logRemaining(bottleneckFetch, r.Fetch))
 	}
 }
 
@@ -172,26 +172,26 @@ func (x *finder) awaitsRelay() bool {
 
 // fetchPaused reports a member on which fetch is off. While the primary is unreachable, that is a step of a failover,
 // so the advice is not resume-fetch.
-func (x *finder) fetchPaused(host, left string) *FindingFinding {
+func (x *finder) fetchPaused(host, left string) *Finding {
 	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
-	k := x.c.Contact(p)
+	k := x.Contact(p)
 	primaryIsLost := p != "" && k.Heard && x.Silent(p)
 	if primaryIsLost {
 		primaryIsLost = !x.secretDiffers(p)
 	}
 	if !primaryIsLost || x.successor(p, member.Paused) != host {
-		return x.Add("fetch-paused", link, "host", host, "member", host, "left", left)
+		return x.Add(condFetchPaused, link, "host", host, "member", host, "left", left)
 	}
-	l := x.c.checkConnection(x.Node, p)
+	l := x.checkConnection(x.Node, p)
 	x.reported[p] = true
-	return x.Add("fetch-paused-silent", link, "host", host, "member", host, "left", left,
-		"age", AgeText(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
-		Worse(x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
+	return x.Add(condFetchPausedSilent, link, "host", host, "member", host, "left", left,
+		"age", wording.AgeText(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
+		Worse(x.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 }
 
 func (x *finder) fetchStalled(left string) {
 	p := x.Designated()
-	l := x.c.checkConnection(x.Host, p)
+	l := x.checkConnection(x.Host, p)
 	m := x.Message(message.KeyFetch, message.KeyFetchStalled)
 	full := false
 	switch code := m.Reason.Code; {
@@ -204,7 +204,7 @@ func (x *finder) fetchStalled(left string) {
 	case code == message.NoSpace, schema.SpaceLevel.Of(x.Host).Get(x.Tree) >= fetchStopLevel:
 		// On a full file system, marsd may fail to write the message, or the message reports the failed fetch.
 		full = true
-		l.hint, l.command, l.commandHost = x.c.spaceUse(x.Host)
+		l.hint, l.command, l.commandHost = x.spaceUse(x.Host)
 	case code == message.TimedOut:
 		l.hint = timeoutHint(p)
 		l.command = fullSizePing(l.command)
@@ -217,9 +217,9 @@ func (x *finder) fetchStalled(left string) {
 		l.command = "journalctl -u marsd -n 20"
 		l.commandHost = x.Host
 	}
-	l.reason = cmp.Or(l.reason, Quote(m))
-	x.Add("fetch-stalled", schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
-		"hint", l.hint, "command", l.command, "at", l.commandHost).LogSpaceFull = full
+	l.reason = cmp.Or(l.reason, quote(m))
+	x.Add(condFetchStalled, schema.IsCopying.Of(x.Res, x.Host).Path, "left", left, "reason", l.reason,
+		"hint", l.hint, "command", l.command, "at", l.commandHost).logSpaceFull = full
 }
 
 func (x *finder) replay() {
@@ -230,16 +230,16 @@ func (x *finder) replay() {
 	left := wording.Bytes(r.Replay.Rest)
 	switch {
 	case !r.Wanted.Replay:
-		x.Add("replay-paused", schema.AllowReplay.Of(x.Res, x.Host).Path, "left", left)
+		x.Add(condReplayPaused, schema.AllowReplay.Of(x.Res, x.Host).Path, "left", left)
 	case r.Replay.Rest > 0 && !r.Active.Replay:
-		x.Add("replay-stalled", schema.IsReplaying.Of(x.Res, x.Host).Path, "left", left)
+		x.Add(condReplayStalled, schema.IsReplaying.Of(x.Res, x.Host).Path, "left", left)
 	case r.Replay.Rest > 0:
-		progress := x.logRemaining(BottleneckReplay, r.Replay)
-		if delay := x.c.replayDelay(r.Host); delay > 0 {
-			progress = ", and stays " + SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
+		progress := x.logRemaining(bottleneckReplay, r.Replay)
+		if delay := x.replayDelay(r.Host); delay > 0 {
+			progress = ", and stays " + wording.SpanText(delay) + " behind on purpose (marsadm set-replay-delay)"
 		}
-		x.Add("replay-running", schema.Replay.Of(x.Res, x.Host).Path, "left", left,
-			"remaining", cmp.Or(Quote(x.Message("inf-disk-held")), progress))
+		x.Add(condReplayRunning, schema.Replay.Of(x.Res, x.Host).Path, "left", left,
+			"remaining", cmp.Or(quote(x.Message("inf-disk-held")), progress))
 	}
 }
 
@@ -248,34 +248,34 @@ func (x *finder) amounts() {
 	if x.r.Role != "Secondary" || x.r.BehindHole != nil {
 		return
 	}
-	limits, link := x.c.ResourceLimits(), schema.Replay.Of(x.Res, x.Host).Path
-	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.c.intendedDelay(x.Host)); s > Info {
+	limits, link := x.ResourceLimits(), schema.Replay.Of(x.Res, x.Host).Path
+	if s := limits.Lag.Rising(x.r.BehindSeconds() - x.intendedDelay(x.Host)); s > Info {
 		if lacks, log := x.missingLogAge(x.Host, x.r.Fetch.Rest); lacks {
-			x.Add("behind", link, "age", AgeText(x.r.BehindSeconds())).Worse(s)
+			x.Add(CondBehind, link, "age", wording.AgeText(x.r.BehindSeconds())).Worse(s)
 		} else {
-			x.Add("not-replayed", link, "age", AgeText(x.r.BehindSeconds()), "log", log).Worse(s)
+			x.Add(CondNotReplayed, link, "age", wording.AgeText(x.r.BehindSeconds()), "log", log).Worse(s)
 		}
 	}
 	rest := float64(x.r.Fetch.Rest + x.r.Replay.Rest)
 	if s := limits.Rest.Rising(rest); s > Info {
-		x.Add("backlog", link, "left", HumanNumber(rest)).Worse(s)
+		x.Add(CondBacklog, link, "left", wording.HumanNumber(rest)).Worse(s)
 	}
 }
 
 // missingLogAge describes how much of the log host lacks. rest is the number of known bytes that it lacks. lacks: a
 // failover would lose more than the writes that are always in transit.
 func (x *finder) missingLogAge(host string, rest int64) (lacks bool, text string) {
-	if x.c.BehindHole(host) != "" {
+	if x.BehindHole(host) != "" {
 		return true, ""
 	}
 	if rest == 0 {
 		return false, "complete"
 	}
-	age, known := x.c.Lag(host, "fetch")
-	if !known || x.c.ResourceLimits().Lag.Rising(age) > Info {
+	age, known := x.Lag(host, "fetch")
+	if !known || x.ResourceLimits().Lag.Rising(age) > Info {
 		return true, ""
 	}
-	return false, "complete except for the last " + AgeText(age)
+	return false, "complete except for the last " + wording.AgeText(age)
 }
 
 // replayDelay returns how many seconds host has to stay behind (set-replay-delay).
@@ -308,9 +308,9 @@ func (r *Report) BehindSeconds() float64 {
 
 // awaitsVolumeDisk reports whether the resync has reached a volume without a usable disk. FindDisks reports that.
 func (x *finder) awaitsVolumeDisk() bool {
-	synced, _ := x.c.syncAddresses(x.Host)
+	synced, _ := x.syncAddresses(x.Host)
 	return slices.ContainsFunc(x.r.Volumes, func(v VolumeReport) bool {
-		at, _ := Layout(x.View).Find(v.Name)
+		at, _ := layout(x.Context).Find(v.Name)
 		return (v.Disk == "" || v.Problem != "") && synced >= at.Start
 	})
 }

@@ -30,12 +30,12 @@ func (x *finder) primarySilent() bool {
 	}
 	taker := x.successor(p)
 	if taker == "" {
-		return x.silentMember(p, "primary-unheard", "primary-silent-last")
+		return x.silentMember(p, CondPrimaryUnheard, CondPrimarySilentLast)
 	}
 	if names := x.Lacking(taker); names != nil {
-		return x.silentMember(p, "primary-unheard", "primary-silent-partial", "taker", taker, "volumes", wording.Volumes(names))
+		return x.silentMember(p, CondPrimaryUnheard, condPrimarySilentPartial, "taker", taker, "volumes", wording.Volumes(names))
 	}
-	return x.silentMember(p, "primary-unheard", "primary-silent", "taker", taker)
+	return x.silentMember(p, CondPrimaryUnheard, CondPrimarySilent, "taker", taker)
 }
 
 // lostPrimaryLimit is the default limit for the silence of a primary, in seconds. It leaves monitoring half a minute
@@ -49,7 +49,7 @@ func (x *finder) lostPrimary() {
 	if !slices.Contains(x.Members, p) || !x.Silent(p) {
 		return
 	}
-	awaited := x.c.isNew(p) || x.c.measured().awaitsFirstContact(p)
+	awaited := x.isNew(p) || x.measured().awaitsFirstContact(p)
 	if awaited || slices.ContainsFunc(x.r.ActualPrimaries, func(m string) bool { return !x.Silent(m) }) {
 		return
 	}
@@ -57,15 +57,15 @@ func (x *finder) lostPrimary() {
 		delete(x.reported, p) // that finding names the silence, but not the outage
 	}
 	x.primarySilent()
-	k := x.c.Contact(p)
-	limit := x.c.ResourceLimits().Silent
+	k := x.Contact(p)
+	limit := x.ResourceLimits().Silent
 	if limit == DefaultLimits().Silent {
 		limit = lostPrimaryLimit
 		if k.Ended {
 			limit.Crit = limit.Warn
 		}
 	}
-	if m := x.c.measured(); !k.Heard && m != nil {
+	if m := x.measured(); !k.Heard && m != nil {
 		k.Silence = m.Silent[p].For
 	}
 	for i, f := range x.Findings {
@@ -76,10 +76,10 @@ func (x *finder) lostPrimary() {
 	x.putOutageFirst()
 }
 
-func isLostPrimary(f FindingFinding) bool { return slices.Contains(lostPrimaryConditions, f.Name) }
+func isLostPrimary(f Finding) bool { return f.in(lostPrimary) }
 
 func (x *finder) syncAwaitsPrimary() bool {
-	return slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Name == "sync-waiting" })
+	return slices.ContainsFunc(x.Findings, func(f Finding) bool { return f.Is(condSyncWaiting) })
 }
 
 // putOutageFirst moves the finding about a lost primary before those whose actions need that primary, and postpones
@@ -93,8 +93,8 @@ func (x *finder) putOutageFirst() {
 	first := at
 	for i := range x.Findings {
 		f := &x.Findings[i]
-		copiesPrimary := f.Action == "marsadm invalidate "+string(x.Res) && !x.SplitBrain()
-		if !copiesPrimary && f.Name != "emergency" {
+		copiesPrimary := f.Action == "marsadm invalidate "+string(x.Res) && !x.Split().Found
+		if !copiesPrimary && !f.Is(CondEmergency) {
 			continue
 		}
 		if copiesPrimary {
@@ -112,7 +112,7 @@ func (x *finder) putOutageFirst() {
 func (c *Context) excuseDrained(list []Finding) []Finding {
 	var excused []Finding
 	list = slices.DeleteFunc(list, func(f Finding) bool {
-		expected := f.in(drainConditions) || (f.Name == "archive-behind" && c.view().ArchiveMayPause(f.About))
+		expected := f.in(expectedInDrain) || (f.Is(condArchiveBehind) && c.ArchiveMayPause(f.About))
 		if !expected {
 			return false
 		}
@@ -122,7 +122,7 @@ func (c *Context) excuseDrained(list []Finding) []Finding {
 			return false
 		}
 		f.Severity = Warning
-		if c.view().MayBeOff(node) {
+		if c.MayBeOff(node) {
 			f.Severity = Info
 		}
 		f.Problem += "; " + node + " is drained"
@@ -139,32 +139,32 @@ func (x *finder) oldPrimarySilent(other string) bool {
 	if x.explainSilence(other) {
 		return true
 	}
-	if k := x.c.Contact(other); !k.Within(FreshAge+time.Second) || x.c.checkConnection(x.Node, other).reason != "" {
+	if k := x.Contact(other); !k.Within(FreshAge+time.Second) || x.checkConnection(x.Node, other).reason != "" {
 		x.reported[other] = true
-		x.addUnreachable("old-primary-silent", other, "age", AgeText(k.Silence.Seconds())).Worse(
-			x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
+		x.addUnreachable(CondOldPrimarySilent, other, "age", wording.AgeText(k.Silence.Seconds())).Worse(
+			x.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 	}
 	return x.reported[other]
 }
 
-// silentMember reports a member from which no heartbeats arrive. never and silent are the names of the conditions for a
+// silentMember reports a member from which no heartbeats arrive. never and silent are the conditions for a
 // member that was never heard, and for one that has become unreachable. Until the limit for silence is reached, that
 // only explains the state, unless the connection has been refused for longer than a restart takes.
-func (x *finder) silentMember(member, never, silent string, values ...string) bool {
-	k := x.c.Contact(member)
-	l := x.c.checkConnection(x.Node, member)
-	limit := x.c.ResourceLimits().Silent.Rising(k.Silence.Seconds())
+func (x *finder) silentMember(member string, never, silent *Condition, values ...string) bool {
+	k := x.Contact(member)
+	l := x.checkConnection(x.Node, member)
+	limit := x.ResourceLimits().Silent.Rising(k.Silence.Seconds())
 	switch {
-	case k.Within(x.c.silenceLimit()):
+	case k.Within(x.silenceLimit()):
 		return false
 	case l.running && l.reason != "":
 		x.addNotConnected(x.Node, member, l).Worse(limit)
-	case x.c.isNew(member):
+	case x.isNew(member):
 		x.addUnreachable(never, member).Severity = Info
-	case !k.Heard, x.c.measured().awaitsFirstContact(member):
+	case !k.Heard, x.measured().awaitsFirstContact(member):
 		x.addUnreachable(never, member)
 	default:
-		f := x.addUnreachable(silent, member, append(values, "age", AgeText(k.Silence.Seconds()))...)
+		f := x.addUnreachable(silent, member, append(values, "age", wording.AgeText(k.Silence.Seconds()))...)
 		f.Severity = limit
 		if l.broken {
 			f.Worse(Warning)
@@ -176,19 +176,19 @@ func (x *finder) silentMember(member, never, silent string, values ...string) bo
 
 // addUnreachable adds a finding about an unreachable host, with the probable cause and the command that its connection
 // suggests.
-func (x *finder) addUnreachable(name, host string, values ...string) *FindingFinding {
-	l := x.c.checkConnection(x.Node, host)
-	return x.Add(name, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
+func (x *finder) addUnreachable(condition *Condition, host string, values ...string) *Finding {
+	l := x.checkConnection(x.Node, host)
+	return x.Add(condition, schema.Time.Of(host).Path, append(values, "member", host, "addr", l.addr, "reason", l.reason,
 		"hint", l.hint, "command", l.command, "at", l.commandHost)...)
 }
 
 // addNotConnected adds a finding about a running host to which another one cannot connect.
-func (x *finder) addNotConnected(from, to string, l connection) *FindingFinding {
+func (x *finder) addNotConnected(from, to string, l connection) *Finding {
 	member := to
 	if to == x.Host {
 		member = from
 	}
-	return x.Add("not-connected", l.source, "member", member, "from", from, "to", to, "addr", l.addr,
+	return x.Add(CondNotConnected, l.source, "member", member, "from", from, "to", to, "addr", l.addr,
 		"reason", l.reason, "hint", l.hint, "command", l.command, "at", l.commandHost)
 }
 
@@ -196,12 +196,12 @@ func (x *finder) addNotConnected(from, to string, l connection) *FindingFinding 
 // another release tells why a member does not answer.
 func (x *finder) explainSilence(host string) (explained bool) {
 	differs := x.secretDiffers(host)
-	return differs || x.reported[host] || x.c.checkConnection(x.Node, host).otherRelease
+	return differs || x.reported[host] || x.checkConnection(x.Node, host).otherRelease
 }
 
 // secretDiffers reports that this node and a member have different cluster secrets, so that they refuse each other.
 func (x *finder) secretDiffers(member string) bool {
-	l := x.c.checkConnection(x.Node, member)
+	l := x.checkConnection(x.Node, member)
 	if l.wrongSecret == "" {
 		return false
 	}
@@ -210,7 +210,7 @@ func (x *finder) secretDiffers(member string) bool {
 		if l.wrongSecret == member {
 			right = x.Node
 		}
-		x.Add("secret-differs", l.source, "member", member, "wrong", l.wrongSecret, "right", right)
+		x.Add(CondSecretDiffers, l.source, "member", member, "wrong", l.wrongSecret, "right", right)
 		x.reported[l.source] = true
 	}
 	return true
@@ -226,7 +226,7 @@ func (x *finder) oneWayConnection(m ReplicaReport) {
 		return
 	}
 	for _, way := range [][2]string{{x.Host, m.Host}, {m.Host, x.Host}} {
-		if l := x.c.checkConnection(way[0], way[1]); l.broken {
+		if l := x.checkConnection(way[0], way[1]); l.broken {
 			x.addNotConnected(way[0], way[1], l)
 		}
 	}

@@ -30,29 +30,29 @@ func (n *NodeReport) Space() (used, left float64, known bool) {
 
 // space reports that the file system of the tree is filling up. It is one finding, even if several limits are exceeded.
 func (x *finder) space(n *NodeReport) {
-	limits := x.c.ResourceLimits()
+	limits := x.ResourceLimits()
 	link := schema.RestSpace.Of(n.Host).Path
 	used, left, known := n.Space()
 	fill := "filling up"
-	name := ""
+	var condition *Condition
 	worst := Info
 	if known {
-		fill = fmt.Sprintf("%.0f %% full, with %s left", used, HumanNumber(left))
+		fill = fmt.Sprintf("%.0f %% full, with %s left", used, wording.HumanNumber(left))
 		if s := limits.FreeOf(float64(*n.TotalSpace)).Falling(left); s > Info {
-			name, worst = "space-free", s
+			condition, worst = condSpaceFree, s
 		}
 		if s := limits.Used.Rising(used); s > Info {
-			name, worst = "space-used", max(worst, s)
+			condition, worst = condSpaceUsed, max(worst, s)
 		}
 	}
 	if n.Emergency > 0 {
-		name = "emergency-level"
+		condition = condEmergencyLevel
 		worst = max(worst, min(Critical, Severity(n.Emergency)))
 		link = schema.SpaceLevel.Of(n.Host).Path
 	}
-	if name != "" {
-		use, command, at := x.c.spaceUse(n.Host)
-		x.Add(name, link, "fill", fill, "level", fmt.Sprint(n.Emergency), "use", use, "command", command, "at", at).Worse(worst)
+	if condition != nil {
+		use, command, at := x.spaceUse(n.Host)
+		x.Add(condition, link, "fill", fill, "level", fmt.Sprint(n.Emergency), "use", use, "command", command, "at", at).Worse(worst)
 	}
 }
 

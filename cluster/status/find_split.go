@@ -25,35 +25,35 @@ func (r resolution) source() string { return cmp.Or(r.taker, r.keep.tip()) }
 // split reports a split brain: the operator has to choose a side. It returns false for a secondary that can follow the
 // designated primary, because the split brain does not explain its state.
 func (x *finder) split() bool {
-	sides := x.c.evaluateSplit().sides
+	sides := x.evaluateSplit().sides
 	if len(sides) == 0 {
 		return false
 	}
 	r := x.resolve(sides)
 	reachable, silent := x.toInvalidate(r)
 	for _, m := range append([]string{r.taker}, reachable...) {
-		if m != "" && m != x.Host && x.reachable(m) && x.c.refusedLog(m) == "" {
+		if m != "" && m != x.Host && x.reachable(m) && x.refusedLog(m) == "" {
 			x.unusable(m) // first, because nothing can be saved without its disk
 		}
 	}
 	p := x.Designated()
 	switch {
 	case p == "":
-		x.addSplit("split-brain-no-primary", r, reachable, silent)
+		x.addSplit(condSplitBrainNoPrimary, r, reachable, silent)
 	case r.taker != "":
-		x.addSplit("split-brain-empty", r, reachable, silent)
+		x.addSplit(condSplitBrainEmpty, r, reachable, silent)
 	case x.r.Split.CreatedTwice:
-		x.addSplit("created-twice", r, reachable, silent)
-	case FindRejoins(x.Finder, reachable):
+		x.addSplit(CondCreatedTwice, r, reachable, silent)
+	case findRejoins(x, reachable):
 	case len(reachable) == 0:
 		x.silentSides(r)
 	default:
-		x.addSplit("split-brain", r, reachable, silent)
+		x.addSplit(CondSplitBrain, r, reachable, silent)
 	}
 	if p == "" || p == x.Host {
 		return true
 	}
-	if !diverged(x.c.history(), x.Host, p) {
+	if !diverged(x.history(), x.Host, p) {
 		return false
 	}
 	x.primarySilent()
@@ -66,11 +66,11 @@ func (x *finder) reachable(member string) bool { return member == x.Node || !x.S
 // resolve chooses the side to keep. That is the side of the designated or last primary, unless a reachable member of
 // another side has all its writes and more. Of several such sides the one with the most writes is kept.
 func (x *finder) resolve(sides []side) resolution {
-	h := x.c.history()
+	h := x.history()
 	keep := 0
 	taker := ""
 	most := writes{}
-	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !KeepsDesignated(x.Finder); i++ {
+	for i := 1; i < len(sides) && !x.r.Split.CreatedTwice && !keepsDesignated(x); i++ {
 		m := x.takerOn(sides[i])
 		if m == "" || !writesBeyond(h, sides[0].tip(), m).none() {
 			continue
@@ -96,7 +96,7 @@ func (x *finder) resolve(sides []side) resolution {
 // only zeroes; else 0.
 func (x *finder) originalOfEmptyTwin(sides []side) int {
 	isEmpty := func(s, opponent side) bool {
-		return diskstate.UnwrittenOn(x.Tree, x.Res, x.c.history(), s.tip(), opponent.tip())
+		return diskstate.UnwrittenOn(x.Tree, x.Res, x.history(), s.tip(), opponent.tip())
 	}
 	for i := 1; i < len(sides) && x.r.Split.CreatedTwice; i++ {
 		if isEmpty(sides[0], sides[i]) && !isEmpty(sides[i], sides[0]) {
@@ -109,7 +109,7 @@ func (x *finder) originalOfEmptyTwin(sides []side) int {
 // overtaken returns the members of the kept side that have writes which the taker lacks. They diverge when it becomes
 // primary.
 func (x *finder) overtaken(r resolution) (list []string) {
-	h := x.c.history()
+	h := x.history()
 	if r.taker == "" || (r.taker == r.keep.writer && lastWriter(h, r.taker) == r.taker) {
 		return nil
 	}
@@ -134,7 +134,7 @@ func (x *finder) toInvalidate(r resolution) (reachable, silent []string) {
 }
 
 // addSplit adds the finding that names all sides, and what the resolution keeps and discards.
-func (x *finder) addSplit(name string, r resolution, reachable, silent []string) {
+func (x *finder) addSplit(condition *Condition, r resolution, reachable, silent []string) {
 	first, losers := r.lose[0], reachable
 	if len(losers) == 0 {
 		losers = silent
@@ -142,20 +142,20 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 	link, sides := schema.Replay.Of(x.Res, first.writer).Path, x.describeSides(r)
 	text := sentenceList(sides) + " that the other one lacks"
 	switch {
-	case name == "split-brain-empty": // the problem begins with the side of the primary
+	case condition == condSplitBrainEmpty: // the problem begins with the side of the primary
 		link, text = schema.Replay.Of(x.Res, r.taker).Path, sentenceList(slices.Delete(sides, 1, 2))+" that "+x.Designated()+" lacks"
 	case len(sides) > 2:
 		text = sentenceList(sides) + " that another side lacks"
 	}
 	hint := x.silenceHint(r, reachable, silent)
-	if name == "split-brain" {
-		hint += x.otherChoice(r) + RejoinHint(x.Finder)
+	if condition == CondSplitBrain {
+		hint += x.otherChoice(r) + rejoinHint(x)
 	}
 	how := "was made primary by force"
 	if x.r.Split.CreatedTwice {
 		how = "has created the resource again"
 	}
-	x.Add(name, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
+	x.Add(condition, link, "reason", x.r.Split.Reason, "sides", text, "keep", r.keep.String(), "lose", first.String(), "taker", r.taker,
 		"loses", x.discarded(r), "losers", hostList(losers), "hint", hint, "others", hostList(x.opponents()),
 		"creator", first.writer, "losedisk", schema.Disk.Of(x.Res, first.writer).Get(x.Tree),
 		"how", how, "size", wording.Bytes(x.r.SizeBytes))
@@ -164,11 +164,11 @@ func (x *finder) addSplit(name string, r resolution, reachable, silent []string)
 // otherChoice tells how to keep a losing side on which an application still runs; empty if there is none.
 func (x *finder) otherChoice(r resolution) string {
 	for _, s := range r.lose {
-		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.Is(schema.IsPrimary, m) &&
+		if m, res := s.writer, x.r.Resource; x.reachable(m) && x.is(schema.IsPrimary, m) &&
 			schema.OpenCount.Of(x.Res, m).Get(x.Tree) != 0 && !remote.IsDisklessClient(x.Tree, x.Res, m) {
 			return ". The device is still in use on " + m + ", and has to be closed for the action. If " +
 				x.Designated() + " was made primary by mistake, run instead on " + m +
-				": " + ForcedFailoverOf(res)
+				": " + forcedFailoverOf(res)
 		}
 	}
 	return ""
@@ -177,7 +177,7 @@ func (x *finder) otherChoice(r resolution) string {
 // describeSides returns "SIDE has AMOUNT" for each side, the kept one first. Its amount is the most that another side
 // lacks. The other amounts are what it lacks itself.
 func (x *finder) describeSides(r resolution) (list []string) {
-	h, kept := x.c.history(), writes{}
+	h, kept := x.history(), writes{}
 	for _, s := range r.lose {
 		list = append(list, s.String()+" has "+writesBeyond(h, s.tip(), r.keep.tip()).String())
 		if w := writesBeyond(h, r.keep.tip(), s.tip()); w.compare(kept) > 0 {
@@ -189,7 +189,7 @@ func (x *finder) describeSides(r resolution) (list []string) {
 
 // opponents returns the members that are not on the side of the primary, by name.
 func (x *finder) opponents() (list []string) {
-	for _, s := range x.c.evaluateSplit().sides[1:] {
+	for _, s := range x.evaluateSplit().sides[1:] {
 		list = append(list, s.members...)
 	}
 	slices.Sort(list)
@@ -203,7 +203,7 @@ func (x *finder) discarded(r resolution) string {
 	}
 	var parts []string
 	add := func(host, name string) {
-		if w := writesBeyond(x.c.history(), host, r.source()); !w.none() {
+		if w := writesBeyond(x.history(), host, r.source()); !w.none() {
 			parts = append(parts, w.String()+" of "+name)
 		}
 	}
@@ -237,10 +237,10 @@ func (x *finder) silenceHint(r resolution, reachable, silent []string) (hint str
 // silentSides reports that only unreachable members have diverged from the primary. No command can run on them.
 func (x *finder) silentSides(r resolution) {
 	for _, s := range r.lose {
-		silence := x.c.Contact(s.writer).Silence.Seconds()
-		x.Add("split-brain-silent", schema.Replay.Of(x.Res, s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
-			"loses", writesBeyond(x.c.history(), s.tip(), r.keep.tip()).String(), "age", AgeText(silence)).Worse(
-			x.c.ResourceLimits().Silent.Rising(silence))
+		silence := x.Contact(s.writer).Silence.Seconds()
+		x.Add(condSplitBrainSilent, schema.Replay.Of(x.Res, s.writer).Path, "member", s.writer, "keep", r.keep.writer, "lose", s.String(),
+			"loses", writesBeyond(x.history(), s.tip(), r.keep.tip()).String(), "age", wording.AgeText(silence)).Worse(
+			x.ResourceLimits().Silent.Rising(silence))
 		x.reported[s.writer] = true
 	}
 }

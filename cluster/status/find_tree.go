@@ -31,22 +31,22 @@ func (c *Context) treeFault(host string) (none message.Message) {
 }
 
 // treeFinding returns the condition of that name if member cannot write its tree, else nil.
-func (c *Context) treeFinding(host, name, member string) *FindingFinding {
+func (c *Context) treeFinding(host string, condition *Condition, member string) *Finding {
 	cause := c.TreeFault(member)
 	if cause == "" {
 		return nil
 	}
 	repair, command := c.TreeRepair(member)
-	return c.view().Finding(host, name, "", "member", member, "cause", cause, "repair", repair, "command", command)
+	return c.Finding(host, condition, "", "member", member, "cause", cause, "repair", repair, "command", command)
 }
 
 // unwritableMember reports another member that cannot write its tree.
 func (x *finder) unwritableMember(member string) bool {
-	f := x.c.treeFinding(x.Host, "member-tree-unwritable", member)
+	f := x.treeFinding(x.Host, condMemberTreeUnwritable, member)
 	if f == nil {
 		return false
 	}
-	if healthy := x.HealthyCopy(member); healthy != "" && x.c.designatedOrLast() == member && failover.CanFence(x.Tree, member) {
+	if healthy := x.HealthyCopy(member); healthy != "" && x.designatedOrLast() == member && failover.CanFence(x.Tree, member) {
 		f.Effect += fmt.Sprintf(". Or fence its device and fail over, on %s: marsadm failover %s", healthy, x.Res)
 	}
 	x.Findings = append(x.Findings, *f)
@@ -71,12 +71,12 @@ func (x *finder) inodes(n *NodeReport) {
 	if n.UsedInodes == nil {
 		return
 	}
-	if s := x.c.ResourceLimits().Used.Rising(float64(*n.UsedInodes)); s > Info {
+	if s := x.ResourceLimits().Used.Rising(float64(*n.UsedInodes)); s > Info {
 		dir := cmp.Or(x.Root, "/mars")
 		if n.Host == x.Node {
-			dir = cmp.Or(x.c.mountOfRoot(), dir)
+			dir = cmp.Or(x.mountOfRoot(), dir)
 		}
-		x.Add("inodes-used", schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes),
+		x.Add(condInodesUsed, schema.UsedInodes.Of(n.Host).Path, "percent", fmt.Sprint(*n.UsedInodes),
 			"command", message.InodeCommand(dir)).Worse(s)
 	}
 }

@@ -10,10 +10,10 @@ import (
 // outageOf returns the node whose silence causes a finding about the resource of the context, or about a node. It is
 // empty if the finding has another cause, or several.
 func (c *Context) outageOf(f Finding) string {
-	if (f.in(contactConditions) || f.in(absenceConditions)) && c.Silent(f.About) {
+	if (f.in(lostContact) || f.in(effectOfSilence)) && c.Silent(f.About) {
 		return f.About
 	}
-	if !f.in(shortageConditions) {
+	if !f.in(tooFewMembers) {
 		return ""
 	}
 	members := trust.FullMembers(c.Tree, c.Resource())
@@ -22,7 +22,7 @@ func (c *Context) outageOf(f Finding) string {
 	if len(unable) != 1 || !c.Silent(unable[0]) {
 		return ""
 	}
-	if copies := c.Copies(); f.Name == "copies-missing" && copies.Sound+1 < copies.Wanted {
+	if copies := c.Copies(); f.Is(CondCopiesMissing) && copies.Sound+1 < copies.Wanted {
 		return ""
 	}
 	return unable[0]
@@ -82,7 +82,7 @@ func differOnlyInNode(a, b Problem) bool {
 func foldOutage(parts []Problem) FoldedProblem {
 	node := parts[0].SilentNode
 	whole := Problem{Level: parts[0].Level, Host: node, SilentNode: node, Text: "the node " + node + " is unreachable"}
-	if i := slices.IndexFunc(parts, func(p Problem) bool { return slices.Contains(contactConditions, p.Condition) }); i >= 0 {
+	if i := slices.IndexFunc(parts, func(p Problem) bool { return lostContact.has(p.Condition) }); i >= 0 {
 		whole.Command, whole.On = parts[i].Command, parts[i].On
 	}
 	for i, p := range parts {

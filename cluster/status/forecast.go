@@ -5,14 +5,14 @@ import "mars/internal/format/wording"
 // logRemaining tells how long the stage fetch or replay still takes, while the primary adds to the backlog. Without a
 // forecast, the rates of the last second count.
 func (x *finder) logRemaining(stage string, p ProgressReport) string {
-	written := x.c.WriteRate(x.Designated())
+	written := x.WriteRate(x.Designated())
 	for _, f := range x.r.Forecasts {
 		if f.Host != x.Host {
 			continue
 		}
 		written = f.WriteRate
 		p.Rate = f.LineRate
-		if stage == BottleneckReplay {
+		if stage == bottleneckReplay {
 			p.Rate = f.ReplayRate
 		}
 	}
@@ -26,5 +26,5 @@ func (x *finder) logRemaining(stage string, p ProgressReport) string {
 	if p.Rate <= written {
 		return rates
 	}
-	return ", about " + AgeText(Remain(p.Rest, p.Rate-written)) + rates
+	return ", about " + wording.AgeText(Remain(p.Rest, p.Rate-written)) + rates
 }

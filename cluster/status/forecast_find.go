@@ -9,15 +9,20 @@ import (
 	"mars/internal/format/wording"
 )
 
-// ForecastConditions is the part of Conditions about the course of a backlog.
-var ForecastConditions = []Row{
-	{"backlog-grows", FindingInfo, "", "the backlog of {member} grows: {rates}", "{outcome}", "", ""},
-	{"backlog-remains", FindingInfo, "", "the backlog of {member} {course}: {rates}", "{outcome}", "", ""},
-}
+// forecastConditions is the part of Conditions about the course of a backlog.
+var forecastConditions table
 
-// FindingForecastReport tells what becomes of the backlog of a member at the present rates. All amounts are bytes of log,
+// The conditions of forecastConditions.
+var (
+	condBacklogGrows = forecastConditions.add("backlog-grows", Info, "",
+		"the backlog of {member} grows: {rates}", "{outcome}", "", "")
+	condBacklogRemains = forecastConditions.add("backlog-remains", Info, "",
+		"the backlog of {member} {course}: {rates}", "{outcome}", "", "")
+)
+
+// ForecastReport tells what becomes of the backlog of a member at the present rates. All amounts are bytes of log,
 // before compression.
-type FindingForecastReport struct {
+type ForecastReport struct {
 	Host       string `json:"host"`
 	Primary    string `json:"primary"`
 	Bottleneck string `json:"bottleneck"` // fetch or replay
@@ -35,30 +40,30 @@ type FindingForecastReport struct {
 	Text    string   `json:"text"`               // all of this in sentences, without the last full stop
 }
 
-// The values of FindingForecastReport.Bottleneck.
+// The values of ForecastReport.Bottleneck.
 const (
-	BottleneckFetch  = "fetch"
-	BottleneckReplay = "replay"
+	bottleneckFetch  = "fetch"
+	bottleneckReplay = "replay"
 )
 
-// Forecasts returns a forecast for each member that answers, and does not keep up with the primary. It promises no
+// forecasts returns a forecast for each member that answers, and does not keep up with the primary. It promises no
 // catch-up to a member whose replay has stopped.
-func Forecasts(v *View, members []string) (list []FindingForecastReport) {
-	primary := v.Designated()
+func forecasts(c *Context, members []string) (list []ForecastReport) {
+	primary := c.Designated()
 	for _, m := range members {
-		rates, measured := schema.Backlog.Of(v.Res, primary, m).Lookup(v.Tree)
-		if !measured || v.Silent(m) || v.Silent(primary) {
+		rates, measured := schema.Backlog.Of(c.Resource(), primary, m).Lookup(c.Tree)
+		if !measured || c.Silent(m) || c.Silent(primary) {
 			continue
 		}
-		if rates.Growth() < 0 && v.Member(m).HasAny(member.ReplayStopped, member.LogRefused, member.Outdated, member.Paused) {
+		if rates.Growth() < 0 && c.Member(m).HasAny(member.ReplayStopped, member.LogRefused, member.Outdated, member.Paused) {
 			continue // the rates are those of the past, or of fetching alone
 		}
-		f := FindingForecastReport{Host: m, Primary: primary, Bottleneck: BottleneckFetch, RestBytes: rates.Rest,
+		f := ForecastReport{Host: m, Primary: primary, Bottleneck: bottleneckFetch, RestBytes: rates.Rest,
 			WriteRate: rates.Written, LineRate: rates.Fetched, ReplayRate: rates.Replayed, Growth: rates.Growth()}
 		if rates.SlowReplay {
-			f.Bottleneck = BottleneckReplay
+			f.Bottleneck = bottleneckReplay
 		} else if rates.Fetched > 0 {
-			f.LimitedBy = limitingCommand(v, primary, m, members)
+			f.LimitedBy = limitingCommand(c, primary, m, members)
 		}
 		if f.Growth < 0 {
 			f.CatchUp = new(math.Ceil(float64(f.RestBytes) / float64(-f.Growth)))
@@ -71,7 +76,7 @@ func Forecasts(v *View, members []string) (list []FindingForecastReport) {
 	return list
 }
 
-func (f FindingForecastReport) course() string {
+func (f ForecastReport) course() string {
 	switch {
 	case f.Growth > 0:
 		return "grows"
@@ -81,9 +86,9 @@ func (f FindingForecastReport) course() string {
 	return "stays the same"
 }
 
-func (f FindingForecastReport) rates() string {
+func (f ForecastReport) rates() string {
 	text := fmt.Sprintf("%s writes %s/s, and the network carries %s/s", f.Primary, wording.SizeText(f.WriteRate), wording.SizeText(f.LineRate))
-	if f.Bottleneck == BottleneckReplay {
+	if f.Bottleneck == bottleneckReplay {
 		text += fmt.Sprintf(", while %s replays %s/s", f.Host, wording.SizeText(f.ReplayRate))
 	}
 	if f.LimitedBy != "" {
@@ -92,7 +97,7 @@ func (f FindingForecastReport) rates() string {
 	return text
 }
 
-func (f FindingForecastReport) outcome() string {
+func (f ForecastReport) outcome() string {
 	switch {
 	case f.CatchUp != nil:
 		return fmt.Sprintf("%s will have caught up in %s", f.Host, wording.RoughSpan(*f.CatchUp))
@@ -102,20 +107,20 @@ func (f FindingForecastReport) outcome() string {
 	return f.Host + " will not catch up"
 }
 
-// FindForecasts notes the backlogs that grow, and on the primary also the others. One that a switch holds back has a
+// findForecasts notes the backlogs that grow, and on the primary also the others. One that a switch holds back has a
 // condition of its own.
-func FindForecasts(x *Finder, list []FindingForecastReport) {
+func findForecasts(x *finder, list []ForecastReport) {
 	for _, f := range list {
-		follows := x.Is(schema.Attach, f.Host) && x.Is(schema.Connect, f.Host) && x.Is(schema.AllowReplay, f.Host)
+		follows := x.is(schema.Attach, f.Host) && x.is(schema.Connect, f.Host) && x.is(schema.AllowReplay, f.Host)
 		if !follows {
 			continue
 		}
 		link := schema.Backlog.Of(x.Res, f.Primary, f.Host).Path
 		values := []string{"member", f.Host, "course", f.course(), "rates", f.rates(), "outcome", "at these rates " + f.outcome()}
 		if f.Growth > 0 {
-			x.Add("backlog-grows", link, values...)
+			x.Add(condBacklogGrows, link, values...)
 		} else if x.Host == f.Primary {
-			x.Add("backlog-remains", link, values...)
+			x.Add(condBacklogRemains, link, values...)
 		}
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/internal/format/value"
-	"mars/internal/format/wording"
 )
 
 // marsErrors has the names of error codes that are not an errno.
@@ -97,27 +96,4 @@ func Printable(s string) string {
 		}
 	}
 	return b.String()
-}
-
-// UnitOf returns the unit in which n is easy to read.
-func UnitOf(n float64) (name string, bytes float64) { return wording.UnitOf(n) }
-
-// HumanNumber formats amounts in one common unit: "24.000/64.000 MiB".
-func HumanNumber(nums ...float64) string { return wording.HumanNumber(nums...) }
-
-// HumanSeconds formats a duration as hh:mm:ss with unlimited hours; negative means unknown.
-func HumanSeconds(s float64) string { return wording.HumanSeconds(s) }
-
-// SizeText formats an amount of bytes with three digits.
-func SizeText(n int64) string { return wording.SizeText(n) }
-
-// SpanText formats a duration like HumanSeconds, a short one in seconds.
-func SpanText(seconds float64) string { return wording.SpanText(seconds) }
-
-// AgeText formats a duration in one unit, as problems and tables show it: "2.5 s", "50 min".
-func AgeText(seconds float64) string {
-	if seconds < 10 {
-		return SpanText(seconds)
-	}
-	return wording.RoughSpan(seconds)
 }

@@ -14,15 +14,12 @@ const maxSimilar = 4
 // maxListed is how many resources a command names, if it could say "all" instead.
 const maxListed = 8
 
-// reportedByEachNode has the conditions of the cluster that the findings of all nodes repeat.
-var reportedByEachNode = []string{"broken-link", "key-differs", "target-differs"}
-
 // group merges the findings that several resources have in common, the worst first. An action for several nodes gives
 // one problem for each node. total is the number of resources in the cluster.
 func group(found []Finding, total int) []Problem {
 	type key struct{ name, about, on, outage string }
 	keyOf := func(f Finding) key {
-		if slices.Contains(reportedByEachNode, f.Name) && f.Resource == "" {
+		if f.in(reportedByEachNode) && f.Resource == "" {
 			return key{name: f.Name}
 		}
 		return key{f.Name, f.About, f.On, f.outage}

@@ -14,5 +14,5 @@ func (c *Context) healthCheck(members []string) *HealthCheckReport {
 	if name == "" {
 		return nil
 	}
-	return &HealthCheckReport{Name: name, Unchecked: WhyUnchecked(c.view(), members)}
+	return &HealthCheckReport{Name: name, Unchecked: whyUnchecked(c, members)}
 }

@@ -96,7 +96,7 @@ func (p Problem) within(resources []string) bool {
 
 // lacksOnly reports whether p is a lack of copies that ends when those on the nodes are healthy.
 func (x incidentFinder) lacksOnly(p Problem, nodes []string) bool {
-	return p.Condition == "copies-missing" && !slices.ContainsFunc(p.Resources, func(res string) bool {
+	return p.Condition == CondCopiesMissing.Name && !slices.ContainsFunc(p.Resources, func(res string) bool {
 		copies := x.resources[res].Copies
 		if copies == nil {
 			return true

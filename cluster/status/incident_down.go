@@ -25,11 +25,11 @@ func (x incidentFinder) down() *Incident {
 		switch {
 		case x.lacksOnly(p, nodes):
 			return true
-		case slices.Contains(nodes, p.SilentNode) && !slices.Contains(applicationConditions, p.Condition):
+		case slices.Contains(nodes, p.SilentNode) && !blocksApplication.has(p.Condition):
 			return true
-		case p.Condition == "no-living-copy":
+		case p.Condition == CondNoLivingCopy.Name:
 			return p.within(roles.stranded)
-		case p.Condition == "retention-unmet", p.Condition == "archive-unmet":
+		case p.Condition == condRetentionUnmet.Name, p.Condition == condArchiveUnmet.Name:
 			return p.within(roles.manual)
 		}
 		return false
@@ -37,9 +37,9 @@ func (x incidentFinder) down() *Incident {
 	if len(in.problems) == 0 {
 		return nil
 	}
-	silence := slices.Max(lists.Map(nodes, facts{x.c}.Silence))
+	silence := slices.Max(lists.Map(nodes, x.c.Silence))
 	whose := roles.whosePrimary(nodes)
-	in.Text = whose + x.nodesText(nodes, " has", " have") + " been unreachable for " + AgeText(silence.Seconds())
+	in.Text = whose + x.nodesText(nodes, " has", " have") + " been unreachable for " + wording.AgeText(silence.Seconds())
 	if !slices.ContainsFunc(nodes, func(h string) bool { return !x.c.Contact(h).Ended }) {
 		in.Text = "marsd is stopped on " + whose + x.nodesText(nodes, "", "")
 	}
@@ -73,7 +73,7 @@ func (x incidentFinder) isDown(n NodeSummary) bool {
 		return false
 	}
 	l := x.c.checkConnection(x.c.Node, n.Host)
-	return !l.running && !l.rejected && (!x.c.view().MayBeOff(n.Host) || len(x.designatedOn(n.Host)) > 0)
+	return !l.running && !l.rejected && (!x.c.MayBeOff(n.Host) || len(x.designatedOn(n.Host)) > 0)
 }
 
 // designatedOn returns the resources whose designated primary is one of the nodes.
@@ -104,8 +104,8 @@ func (x incidentFinder) adviseFailover(in *Incident) string {
 }
 
 // sideEffects has the conditions that an incident mentions if no resource is down.
-var sideEffects = map[string]string{"voter-missing": "a voter is missing", "no-standby": "automatic failover lacks a standby",
-	"archive-behind": "archives are behind", "split-brain-silent": "a failover has left writes there"}
+var sideEffects = map[string]string{condVoterMissing.Name: "a voter is missing", CondNoStandby.Name: "automatic failover lacks a standby",
+	condArchiveBehind.Name: "archives are behind", condSplitBrainSilent.Name: "a failover has left writes there"}
 
 // effectWithoutRoles is the effect of unreachable nodes that are not primary of any resource.
 func (x incidentFinder) effectWithoutRoles(in *Incident) string {
@@ -210,7 +210,7 @@ func (l *lostRoles) addLoss(c *Context, primary string) {
 func (l *lostRoles) lossText(silence time.Duration) string {
 	var known []string
 	if l.bytes > 0 {
-		amount := SizeText(l.bytes)
+		amount := wording.SizeText(l.bytes)
 		if !l.spanUnknown {
 			amount += " (up to " + lossSpan(l.span.Seconds()) + ")"
 		}
@@ -219,7 +219,7 @@ func (l *lostRoles) lossText(silence time.Duration) string {
 	if len(l.unmeasured) > 0 {
 		known = append(known, "an unknown amount of "+wording.Names(l.unmeasured, maxNamed))
 	}
-	return fmt.Sprintf("%s; writes since about %s ago are unknown here", cmp.Or(strings.Join(known, "; "), "none known"), AgeText(silence.Seconds()))
+	return fmt.Sprintf("%s; writes since about %s ago are unknown here", cmp.Or(strings.Join(known, "; "), "none known"), wording.AgeText(silence.Seconds()))
 }
 
 // exceptions describes the resources that need no failover command, or for which it is not enough.

@@ -67,7 +67,7 @@ func (x incidentFinder) returned() *Incident {
 		x.addSplit(&f, r)
 	}
 	in := x.newIncident("returned", f.nodes, func(p Problem) bool {
-		if p.Condition == "split-brain" {
+		if p.Condition == CondSplitBrain.Name {
 			return slices.Contains(f.nodes, p.On) && p.within(f.split)
 		}
 		return x.lacksOnly(p, f.nodes) && p.within(f.withSplitBrain())
@@ -75,7 +75,7 @@ func (x incidentFinder) returned() *Incident {
 	in.Text = x.nodesText(f.nodes, " is", " are") + " back: " + f.text()
 	in.Command = "marsadm failback " + x.nodesWord(f.nodes)
 	if f.lost > 0 {
-		in.Loss = "--force discards " + SizeText(f.lost) + " of " + wording.Names(f.split, maxNamed) +
+		in.Loss = "--force discards " + wording.SizeText(f.lost) + " of " + wording.Names(f.split, maxNamed) +
 			", which the failover has left behind. To keep these writes, first take a snapshot on " + x.nodesWord(f.nodes)
 	}
 	switch {
@@ -95,15 +95,15 @@ func (x incidentFinder) addSplit(f *failback, r ResourceSummary) {
 	}
 	c := x.c.about(r.Resource, x.c.Node)
 	losers := lists.Filter(f.nodes, func(h string) bool { return slices.Contains(r.Split, h) && diverged(c.history(), h, *r.Primary) })
-	has := func(condition string) bool {
-		return slices.ContainsFunc(x.Problems, func(p Problem) bool { return p.Condition == condition && slices.Contains(p.Resources, r.Resource) })
+	has := func(condition *Condition) bool {
+		return slices.ContainsFunc(x.Problems, func(p Problem) bool { return p.Condition == condition.Name && slices.Contains(p.Resources, r.Resource) })
 	}
 	cannotSave := func(h string) bool {
 		return c.history().HasUnlogged(h, *r.Primary) || (c.is(schema.IsPrimary, h) && schema.OpenCount.Of(c.Resource(), h).Get(c.Tree) != 0)
 	}
 	switch {
-	case len(losers) == 0, has("split-brain-rejoins"):
-	case !has("split-brain") || x.homeOf(r) == "" || slices.ContainsFunc(losers, cannotSave):
+	case len(losers) == 0, has(CondSplitBrainRejoins):
+	case !has(CondSplitBrain) || x.homeOf(r) == "" || slices.ContainsFunc(losers, cannotSave):
 		f.disputed = append(f.disputed, r.Resource)
 	default:
 		f.split = append(f.split, r.Resource)

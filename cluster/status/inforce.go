@@ -34,7 +34,7 @@ func (c *Context) InForce() *Context {
 }
 
 // AsWritten returns the tree without the replacements of InForce.
-func (c *Context) AsWritten() Tree {
+func (c *Context) AsWritten() symlinktree.Reader {
 	if s, ok := c.Tree.(*symlinktree.Snapshot); ok && s == c.inForce {
 		return c.asWritten
 	}

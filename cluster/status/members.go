@@ -13,27 +13,27 @@ import (
 )
 
 // Resources lists the names of all resources in the tree, in natural order.
-func Resources(t Tree) []string {
+func Resources(t symlinktree.Reader) []string {
 	out := lists.Map(symlinktree.Resources(t), func(r symlinktree.Resource) string { return string(r) })
 	slices.SortFunc(out, NaturalCompare)
 	return out
 }
 
 // Exists reports whether a resource has more links than the one of the highest log number, which outlasts its deletion.
-func Exists(t Tree, res string) bool {
+func Exists(t symlinktree.Reader, res string) bool {
 	r := symlinktree.Resource(res)
 	return slices.ContainsFunc(t.List(r.Dir()), func(e symlinktree.Entry) bool { return e.Path != schema.MaxNr.Of(r).Path })
 }
 
 // ResourcesOf lists the resources of which host is a member or a guest. On that host, `all` stands for them.
-func ResourcesOf(t Tree, host string) []string {
+func ResourcesOf(t symlinktree.Reader, host string) []string {
 	return lists.Filter(Resources(t), func(r string) bool {
 		return schema.Device.Of(symlinktree.Resource(r), host).Exists(t) || IsMember(t, r, host)
 	})
 }
 
 // MonitoredOn lists ResourcesOf, and the resources whose device is open on host without a replica.
-func MonitoredOn(t Tree, host string) []string {
+func MonitoredOn(t symlinktree.Reader, host string) []string {
 	return lists.Filter(Resources(t), func(res string) bool {
 		r := symlinktree.Resource(res)
 		return schema.Device.Of(r, host).Exists(t) || remote.MayHaveDevice(t, r, host)
@@ -41,27 +41,27 @@ func MonitoredOn(t Tree, host string) []string {
 }
 
 // IsMember reports whether host is one of Members.
-func IsMember(t Tree, res, host string) bool {
+func IsMember(t symlinktree.Reader, res, host string) bool {
 	return schema.Disk.Of(symlinktree.Resource(res), host).Exists(t)
 }
 
 // Unconfirmed reports whether only links from other nodes say that host is a member. Such a host does not use its disk.
-func Unconfirmed(t Tree, res, host string) bool {
+func Unconfirmed(t symlinktree.Reader, res, host string) bool {
 	return member.Read(t, symlinktree.Resource(res), host).Has(member.Unconfirmed)
 }
 
 // OtherDisk reports whether host does not use its disk, because it is not the one that host has written.
-func OtherDisk(t Tree, res, host string) bool {
+func OtherDisk(t symlinktree.Reader, res, host string) bool {
 	return member.Read(t, symlinktree.Resource(res), host).Has(member.OtherDisk)
 }
 
 // Members lists the hosts with a disk for a resource.
-func Members(t Tree, res string) []string {
+func Members(t symlinktree.Reader, res string) []string {
 	return symlinktree.Members(t, symlinktree.Resource(res))
 }
 
 // Peers lists the members and guests of a resource, and the hosts that have only a replay link.
-func Peers(t Tree, res string) []string {
+func Peers(t symlinktree.Reader, res string) []string {
 	out := append(append([]string{}, Members(t, res)...), Guests(t, res)...)
 	for at := range schema.Replay.Row.In(t.List(schema.ResourceDir.Of(symlinktree.Resource(res)).Path)) {
 		out = append(out, at.Host)
@@ -71,10 +71,12 @@ func Peers(t Tree, res string) []string {
 }
 
 // Hosts lists the hosts of the cluster.
-func Hosts(t Tree) []string { return symlinktree.Hosts(t) }
+func Hosts(t symlinktree.Reader) []string { return symlinktree.Hosts(t) }
 
 // Guests lists the hosts that have a device link but no disk.
-func Guests(t Tree, res string) []string { return symlinktree.Guests(t, symlinktree.Resource(res)) }
+func Guests(t symlinktree.Reader, res string) []string {
+	return symlinktree.Guests(t, symlinktree.Resource(res))
+}
 
 // NaturalCompare orders lv-2 before lv-10.
 func NaturalCompare(a, b string) int {

@@ -7,39 +7,39 @@ import (
 	"mars/internal/format/wording"
 )
 
-// FindProtection reports that the replica of a member stalls to protect its recovery window. It returns the finding, or
+// findProtection reports that the replica of a member stalls to protect its recovery window. It returns the finding, or
 // nil.
-func FindProtection(x *Finder, member string) *FindingFinding {
+func findProtection(x *finder, member string) *Finding {
 	source := message.Of(x.Res, member)
 	m := source.Get(x.Tree, message.KeyProtected)
 	if m.Text == "" {
 		return nil
 	}
-	return x.Add("protection-holds", source.Link(message.KeyProtected), "member", member, "cause", m.Reason.Arg(message.Cause))
+	return x.Add(condProtectionHolds, source.Link(message.KeyProtected), "member", member, "cause", m.Reason.Arg(message.Cause))
 }
 
-// FindLastCopy reports that the host keeps a deleted resource. The links of the other members are out of date then.
-func FindLastCopy(x *Finder) bool {
+// findLastCopy reports that the host keeps a deleted resource. The links of the other members are out of date then.
+func findLastCopy(x *finder) bool {
 	if !trust.KeepsDeleted(x.Tree, x.Res, x.Host) {
 		return false
 	}
-	x.Add("last-copy", schema.LastCopy.Of(x.Res, x.Host).Path)
+	x.Add(condLastCopy, schema.LastCopy.Of(x.Res, x.Host).Path)
 	return true
 }
 
-// FindRemovedMember reports that the host keeps a replica although it is no member for the other nodes. No advice for a
+// findRemovedMember reports that the host keeps a replica although it is no member for the other nodes. No advice for a
 // member applies then.
-func FindRemovedMember(x *Finder) bool {
+func findRemovedMember(x *finder) bool {
 	if !trust.KeepsRemoved(x.Tree, x.Res, x.Host) {
 		return false
 	}
-	x.Add("protected-removed", schema.Removed.Of(x.Res, x.Host).Path)
+	x.Add(condProtectedRemoved, schema.Removed.Of(x.Res, x.Host).Path)
 	return true
 }
 
-// FindProtectionNotes explains that another node keeps deleted resources.
-func FindProtectionNotes(x *Finder) {
+// findProtectionNotes explains that another node keeps deleted resources.
+func findProtectionNotes(x *finder) {
 	if link := schema.LastCopies.Of(x.Host); x.Host != x.Node && link.Exists(x.Tree) {
-		x.Add("last-copy-elsewhere", link.Path, "resources", wording.List(link.Get(x.Tree)))
+		x.Add(condLastCopyElsewhere, link.Path, "resources", wording.List(link.Get(x.Tree)))
 	}
 }

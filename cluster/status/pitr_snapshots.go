@@ -16,8 +16,8 @@ import (
 	"mars/internal/format/wording"
 )
 
-// FindingSnapshotReport is one snapshot as its host has published it. Texts are empty if there is no such thing.
-type FindingSnapshotReport struct {
+// SnapshotReport is one snapshot as its host has published it. Texts are empty if there is no such thing.
+type SnapshotReport struct {
 	Resource  string  `json:"resource"`
 	Host      string  `json:"host"`
 	Name      string  `json:"name"`
@@ -37,30 +37,30 @@ type FindingSnapshotReport struct {
 	Problem   string  `json:"problem"` // why it has ended, or lacks its socket or its block device
 
 	// Volumes are the further volumes. Size, device, socket and URI above are those of the first one.
-	Volumes []FindingSnapshotVolumeReport `json:"volumes,omitempty"`
+	Volumes []SnapshotVolumeReport `json:"volumes,omitempty"`
 
 	Exact time.Time `json:"-"` // Time without rounding
 }
 
 // Snapshots returns the snapshots of the resource on these hosts, those of each host by age.
-func Snapshots(c *View, hosts ...string) []FindingSnapshotReport {
-	list := []FindingSnapshotReport{}
+func (c *Context) Snapshots(hosts ...string) []SnapshotReport {
+	list := []SnapshotReport{}
 	for _, host := range hosts {
 		first := len(list)
-		for at := range schema.Snapshot.Row.In(c.Tree.List(schema.StatusDir.Of(c.Res, host).Path)) {
-			link := schema.Snapshot.Of(c.Res, host, at.Key)
+		for at := range schema.Snapshot.Row.In(c.Tree.List(schema.StatusDir.Of(c.Resource(), host).Path)) {
+			link := schema.Snapshot.Of(c.Resource(), host, at.Key)
 			if s, ok := link.Lookup(c.Tree); ok {
 				list = append(list, snapshotReport(c, host, at.Key, link.Path, s))
 			}
 		}
-		slices.SortStableFunc(list[first:], func(a, b FindingSnapshotReport) int { return cmp.Compare(a.Time, b.Time) })
+		slices.SortStableFunc(list[first:], func(a, b SnapshotReport) int { return cmp.Compare(a.Time, b.Time) })
 	}
 	return list
 }
 
-func snapshotReport(c *View, host, name, link string, s schema.SnapshotState) FindingSnapshotReport {
-	r := FindingSnapshotReport{
-		Resource: string(c.Res), Host: host, Name: name, State: "ready", Position: s.At, Time: float64(s.Time/1e6) / 1000,
+func snapshotReport(c *Context, host, name, link string, s schema.SnapshotState) SnapshotReport {
+	r := SnapshotReport{
+		Resource: string(c.Resource()), Host: host, Name: name, State: "ready", Position: s.At, Time: float64(s.Time/1e6) / 1000,
 		Age:       *wording.Seconds(c.Since(s.Time, link)),
 		SizeBytes: s.Size, UsedBytes: s.Bytes, Writable: s.Writable, Temporary: s.Temporary, Exact: s.Time.Time(),
 	}
@@ -84,8 +84,8 @@ func snapshotReport(c *View, host, name, link string, s schema.SnapshotState) Fi
 	return r
 }
 
-// FindingRehearsalReport is the last failover test on one member.
-type FindingRehearsalReport struct {
+// RehearsalReport is the last failover test on one member.
+type RehearsalReport struct {
 	Host     string  `json:"host"`
 	Passed   bool    `json:"passed"`
 	ExitCode int     `json:"exit_code"`
@@ -95,7 +95,7 @@ type FindingRehearsalReport struct {
 }
 
 // String returns the failover test in words: "yesterday on hostb, passed, 14 s".
-func (r FindingRehearsalReport) String() string {
+func (r RehearsalReport) String() string {
 	verdict := "passed"
 	if !r.Passed {
 		verdict = "failed"
@@ -120,27 +120,27 @@ func agoText(seconds float64) string {
 	}
 }
 
-// Drills returns the last failover test of each member that had one, the newest first.
-func Drills(c *View, members []string) []FindingRehearsalReport {
-	list := []FindingRehearsalReport{}
+// drills returns the last failover test of each member that had one, the newest first.
+func drills(c *Context, members []string) []RehearsalReport {
+	list := []RehearsalReport{}
 	for _, host := range members {
-		link := schema.Rehearsed.Of(c.Res, host)
+		link := schema.Rehearsed.Of(c.Resource(), host)
 		if r, ok := link.Lookup(c.Tree); ok {
-			list = append(list, FindingRehearsalReport{
+			list = append(list, RehearsalReport{
 				Host: host, Passed: r.Code == 0, ExitCode: r.Code, Age: *wording.Seconds(c.Since(r.Time, link.Path)),
 				Duration: *wording.Seconds(r.Took), Position: r.At.String(),
 			})
 		}
 	}
-	slices.SortStableFunc(list, func(a, b FindingRehearsalReport) int { return cmp.Compare(a.Age, b.Age) })
+	slices.SortStableFunc(list, func(a, b RehearsalReport) int { return cmp.Compare(a.Age, b.Age) })
 	return list
 }
 
-// FindSnapshots reports snapshots that have ended or cannot be used, and failed failover tests. It leaves out
+// findSnapshots reports snapshots that have ended or cannot be used, and failed failover tests. It leaves out
 // unreachable members, on which no command helps.
-func FindSnapshots(x *Finder, snapshots []FindingSnapshotReport, drills []FindingRehearsalReport) {
+func findSnapshots(x *finder, snapshots []SnapshotReport, drills []RehearsalReport) {
 	for _, host := range x.Members {
-		var ended []FindingSnapshotReport
+		var ended []SnapshotReport
 		var names []string
 		lacking := false
 		for _, s := range snapshots {
@@ -150,7 +150,7 @@ func FindSnapshots(x *Finder, snapshots []FindingSnapshotReport, drills []Findin
 				ended, names = append(ended, s), append(names, s.Name)
 			case s.Problem != "" && !lacking:
 				lacking = true
-				x.Add("snapshot-not-exported", schema.Snapshot.Of(x.Res, host, s.Name).Path, "member", host,
+				x.Add(condSnapshotNotExported, schema.Snapshot.Of(x.Res, host, s.Name).Path, "member", host,
 					"name", s.Name, "cause", s.Problem)
 			}
 		}
@@ -159,7 +159,7 @@ func FindSnapshots(x *Finder, snapshots []FindingSnapshotReport, drills []Findin
 			if len(ended) > 1 {
 				others = fmt.Sprintf(". Older snapshots that are unusable, too: %d", len(ended)-1)
 			}
-			x.Add("snapshot-ended", schema.Snapshot.Of(x.Res, host, last.Name).Path,
+			x.Add(condSnapshotEnded, schema.Snapshot.Of(x.Res, host, last.Name).Path,
 				"member", host, "name", last.Name, "cause", last.Problem, "others", others, "names", input.ShellWords(names...))
 		}
 	}
@@ -169,14 +169,14 @@ func FindSnapshots(x *Finder, snapshots []FindingSnapshotReport, drills []Findin
 		case failure != "":
 			findFailedDrill(x, r.Host, failure)
 		default:
-			x.Add("rehearsal-failed", schema.Rehearsed.Of(x.Res, r.Host).Path, "member", r.Host,
+			x.Add(condRehearsalFailed, schema.Rehearsed.Of(x.Res, r.Host).Path, "member", r.Host,
 				"code", strconv.Itoa(r.ExitCode), "took", wording.SpanText(r.Duration))
 		}
 	}
 }
 
-// FindingSnapshotVolumeReport is a further volume of a snapshot. The texts are as in FindingSnapshotReport.
-type FindingSnapshotVolumeReport struct {
+// SnapshotVolumeReport is a further volume of a snapshot. The texts are as in SnapshotReport.
+type SnapshotVolumeReport struct {
 	Name      string `json:"name"`
 	SizeBytes int64  `json:"size_bytes"`
 	Device    string `json:"block_device"`
@@ -187,18 +187,18 @@ type FindingSnapshotVolumeReport struct {
 }
 
 // snapshotVolumes returns the further volumes of a snapshot, in the order in which they were added.
-func snapshotVolumes(c *View, s FindingSnapshotReport) (list []FindingSnapshotVolumeReport) {
+func snapshotVolumes(c *Context, s SnapshotReport) (list []SnapshotVolumeReport) {
 	starts := make(map[string]int64)
-	for at := range schema.SnapshotVolume.Row.In(c.Tree.List(schema.StatusDir.Of(c.Res, s.Host).Path)) {
+	for at := range schema.SnapshotVolume.Row.In(c.Tree.List(schema.StatusDir.Of(c.Resource(), s.Host).Path)) {
 		part := schema.SnapshotPartOf(at.Key)
 		if part.Snapshot != s.Name || s.EndCause != "" {
 			continue
 		}
-		v, ok := schema.SnapshotVolume.Of(c.Res, s.Host, at.Key).Lookup(c.Tree)
+		v, ok := schema.SnapshotVolume.Of(c.Resource(), s.Host, at.Key).Lookup(c.Tree)
 		if !ok {
 			continue
 		}
-		r := FindingSnapshotVolumeReport{Name: part.Volume, SizeBytes: v.Size}
+		r := SnapshotVolumeReport{Name: part.Volume, SizeBytes: v.Size}
 		if s.State == "ready" {
 			r.Device = v.Device
 			r.Socket = v.Socket
@@ -209,15 +209,15 @@ func snapshotVolumes(c *View, s FindingSnapshotReport) (list []FindingSnapshotVo
 		list = append(list, r)
 		starts[r.Name] = v.Start
 	}
-	slices.SortFunc(list, func(a, b FindingSnapshotVolumeReport) int { return cmp.Compare(starts[a.Name], starts[b.Name]) })
+	slices.SortFunc(list, func(a, b SnapshotVolumeReport) int { return cmp.Compare(starts[a.Name], starts[b.Name]) })
 	return list
 }
 
 // snapshotURI returns the NBD URI of a volume of a snapshot; "" if it has no socket.
-func snapshotURI(c *View, p schema.SnapshotPart, socket string) string {
+func snapshotURI(c *Context, p schema.SnapshotPart, socket string) string {
 	if socket == "" {
 		return ""
 	}
 	path := strings.NewReplacer("%2F", "/", "%40", "@", "+", "%20").Replace(url.QueryEscape(socket))
-	return "nbd+unix:///" + volume.DeviceName(c.Res, p.Volume) + "@" + p.Snapshot + "?socket=" + path
+	return "nbd+unix:///" + volume.DeviceName(c.Resource(), p.Volume) + "@" + p.Snapshot + "?socket=" + path
 }

@@ -12,9 +12,9 @@ import (
 	"mars/internal/storage/timeline"
 )
 
-// FindingTimelineReport is the recovery window that one member keeps, as it has published it. Ages are null while the timeline
+// TimelineReport is the recovery window that one member keeps, as it has published it. Ages are null while the timeline
 // is empty.
-type FindingTimelineReport struct {
+type TimelineReport struct {
 	Host      string   `json:"host"`
 	Keep      int64    `json:"keep_seconds"`
 	Daily     int      `json:"daily_days"`
@@ -29,15 +29,15 @@ type FindingTimelineReport struct {
 }
 
 // Timelines returns the recovery window of those of the hosts that have retention.
-func Timelines(c *View, hosts ...string) (list []FindingTimelineReport) {
+func (c *Context) Timelines(hosts ...string) (list []TimelineReport) {
 	for _, host := range hosts {
-		link := schema.Retained.Of(c.Res, host)
+		link := schema.Retained.Of(c.Resource(), host)
 		s, ok := link.Lookup(c.Tree)
 		if !ok {
 			continue
 		}
-		r := FindingTimelineReport{Host: host, Keep: s.Keep, Daily: s.Daily, MaxSize: s.MaxSize, Growing: s.Growing,
-			UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why, Protected: schema.Protected.Of(c.Res, host).Get(c.Tree)}
+		r := TimelineReport{Host: host, Keep: s.Keep, Daily: s.Daily, MaxSize: s.MaxSize, Growing: s.Growing,
+			UsedBytes: s.Bytes, Short: s.Short, Problem: s.Why, Protected: schema.Protected.Of(c.Resource(), host).Get(c.Tree)}
 		if s.From != 0 {
 			r.OldestAge, r.ExactAge = wording.Seconds(c.Since(s.Oldest, link.Path)), wording.Seconds(c.Since(s.From, link.Path))
 		}
@@ -50,12 +50,12 @@ func Timelines(c *View, hosts ...string) (list []FindingTimelineReport) {
 }
 
 // String returns the timeline in words: "on hostb, any point in the last 3:00:00, 1.2 GiB".
-func (r FindingTimelineReport) String() string {
+func (r TimelineReport) String() string {
 	return fmt.Sprintf("on %s, %s, %s", r.Host, r.reach(), wording.SizeText(r.UsedBytes))
 }
 
 // reach returns in words how far the timeline reaches.
-func (r FindingTimelineReport) reach() string {
+func (r TimelineReport) reach() string {
 	switch {
 	case r.ExactAge == nil:
 		return "nothing yet"
@@ -68,7 +68,7 @@ func (r FindingTimelineReport) reach() string {
 }
 
 // Wanted returns the retention in words.
-func (r FindingTimelineReport) Wanted() string {
+func (r TimelineReport) Wanted() string {
 	text := "any point in the last " + input.FormatSpan(time.Duration(r.Keep)*time.Second)
 	if r.Daily > 0 {
 		text += fmt.Sprintf(", %d daily recovery points", r.Daily)
@@ -82,20 +82,20 @@ func (r FindingTimelineReport) Wanted() string {
 	return text
 }
 
-// FindTimelines reports timelines that are too short or lack restore points, and rollbacks. It leaves out unreachable
+// findTimelines reports timelines that are too short or lack restore points, and rollbacks. It leaves out unreachable
 // members, on which no command helps.
-func FindTimelines(x *Finder, timelines []FindingTimelineReport) {
+func findTimelines(x *finder, timelines []TimelineReport) {
 	for _, t := range timelines {
 		if t.Short == "" || x.Silent(t.Host) {
 			continue
 		}
-		name := "retention-damaged"
+		condition := condRetentionDamaged
 		if cause := snapshot.Cause(t.Short); cause == snapshot.BySpace || cause == snapshot.ByMaxSize || cause == snapshot.ByLimit {
-			name = "retention-short"
+			condition = condRetentionShort
 		} else if t.Short == string(timeline.HoleNoDirectory) {
-			name = "snapshot-dir-missing"
+			condition = condSnapshotDirMissing
 		}
-		x.Add(name, schema.Retained.Of(x.Res, t.Host).Path, "member", t.Host, "cause", t.Problem,
+		x.Add(condition, schema.Retained.Of(x.Res, t.Host).Path, "member", t.Host, "cause", t.Problem,
 			"wanted", input.FormatSpan(time.Duration(t.Keep)*time.Second), "range", "the window covers "+t.reach())
 	}
 	for _, host := range x.Members {
@@ -104,28 +104,28 @@ func FindTimelines(x *Finder, timelines []FindingTimelineReport) {
 		switch s := link.Get(x.Tree); {
 		case s.Phase == "" || x.Silent(host):
 		case s.Phase == schema.RewindRunning:
-			x.Add("rewind-running", link.Path, "member", host, "does", "is rolling the device back", "progress", s.Text)
+			x.Add(CondRewindRunning, link.Path, "member", host, "does", "is rolling the device back", "progress", s.Text)
 		case s.Phase == schema.RewindUndoing:
-			x.Add("rewind-running", link.Path, "member", host, "does", "is undoing an interrupted rollback", "progress", s.Text)
+			x.Add(CondRewindRunning, link.Path, "member", host, "does", "is undoing an interrupted rollback", "progress", s.Text)
 		case s.Phase == schema.RewindStuck && !rewindGoesOn(x):
-			x.Add("rewind-stuck", link.Path, "member", host, "cause", s.Text, "primary", cmp.Or(x.Designated(), host))
+			x.Add(condRewindStuck, link.Path, "member", host, "cause", s.Text, "primary", cmp.Or(x.Designated(), host))
 		}
 	}
 }
 
-func findUnkeptRestorePoints(x *Finder, host string) {
+func findUnkeptRestorePoints(x *finder, host string) {
 	link := schema.Retained.Of(x.Res, host)
 	u, others := link.Get(x.Tree).Unkept, ""
 	if u.Count > 1 {
 		others = fmt.Sprintf(" and %d more", u.Count-1)
 	}
 	if u.Count > 0 && !x.Silent(host) {
-		x.Add("mark-not-kept", link.Path, "member", host, "name", u.Name, "others", others, "cause", u.Why)
+		x.Add(condMarkNotKept, link.Path, "member", host, "name", u.Name, "others", others, "cause", u.Why)
 	}
 }
 
 // rewindGoesOn reports whether the primary completes or undoes a rollback.
-func rewindGoesOn(x *Finder) bool {
+func rewindGoesOn(x *finder) bool {
 	p := x.Designated()
 	phase := schema.Rewinding.Of(x.Res, p).Get(x.Tree).Phase
 	return p != "" && !x.Silent(p) && (phase == schema.RewindRunning || phase == schema.RewindUndoing)

@@ -20,33 +20,33 @@ import (
 var met setting.Judgment
 
 // judges has the function for each kind of evidence.
-var judges = map[setting.Evidence]func(Judge, *desired.Key) setting.Judgment{
-	setting.ByLink:           func(Judge, *desired.Key) setting.Judgment { return met },
-	setting.ByCopies:         Judge.copies,
-	setting.ByPools:          Judge.pools,
-	setting.ByLabels:         Judge.labels,
-	setting.ByFlush:          Judge.flush,
-	setting.ByDurability:     Judge.durability,
-	setting.ByStandbys:       Judge.standbys,
-	setting.ByProofs:         Judge.proofs,
-	setting.ByRecoveryWindow: Judge.pitr,
-	setting.ByArchive:        Judge.archive,
-	setting.ByService:        Judge.service,
-	setting.ByDrills:         Judge.drills,
+var judges = map[setting.Evidence]func(judge, *desired.Key) setting.Judgment{
+	setting.ByLink:           func(judge, *desired.Key) setting.Judgment { return met },
+	setting.ByCopies:         judge.copies,
+	setting.ByPools:          judge.pools,
+	setting.ByLabels:         judge.labels,
+	setting.ByFlush:          judge.flush,
+	setting.ByDurability:     judge.durability,
+	setting.ByStandbys:       judge.standbys,
+	setting.ByProofs:         judge.proofs,
+	setting.ByRecoveryWindow: judge.pitr,
+	setting.ByArchive:        judge.archive,
+	setting.ByService:        judge.service,
+	setting.ByDrills:         judge.drills,
 }
 
-// Judge has the facts about a resource. Its Finder has found all conditions.
-type Judge struct {
-	*Finder
-	Copies   *FindingCopiesReport       // nil if no number was asked for
-	Failover *FindingAutoFailoverReport // nil while that is off
-	Service  *FindingServiceReport      // nil if the resource has none
-	Targets  []FindingFinding           // of FindTargets
-	Growth   string                     // a running resize or add-volume in words
+// judge has the facts about a resource. Its finder has found all conditions.
+type judge struct {
+	*finder
+	Copies   *CopiesReport       // nil if no number was asked for
+	Failover *AutoFailoverReport // nil while that is off
+	Service  *ServiceReport      // nil if the resource has none
+	Targets  []Finding           // of findTargets
+	Growth   string              // a running resize or add-volume in words
 }
 
 // Unmet returns the keys of cluster.yaml that the actual state of the resource does not satisfy.
-func (j Judge) Unmet() (list []FindingWishReport) {
+func (j judge) Unmet() (list []WishReport) {
 	add := func(key string, verdict setting.Judgment) {
 		list = append(list, reportOf(string(j.Res), key, verdict)...)
 	}
@@ -58,36 +58,36 @@ func (j Judge) Unmet() (list []FindingWishReport) {
 	return list
 }
 
-func reportOf(res, key string, j setting.Judgment) []FindingWishReport {
+func reportOf(res, key string, j setting.Judgment) []WishReport {
 	if j.State == setting.Met {
 		return nil
 	}
-	return []FindingWishReport{{Resource: res, Key: key, State: string(j.State), Cause: j.Cause, NeedsCommand: j.Final}}
+	return []WishReport{{Resource: res, Key: key, State: string(j.State), Cause: j.Cause, NeedsCommand: j.Final}}
 }
 
-// found returns the first finding with one of the names; nil if there is none.
-func (j Judge) found(names ...string) *FindingFinding {
-	if i := slices.IndexFunc(j.Findings, func(f FindingFinding) bool { return slices.Contains(names, f.Name) }); i >= 0 {
+// found returns the first finding with one of the conditions; nil if there is none.
+func (j judge) found(conditions ...*Condition) *Finding {
+	if i := slices.IndexFunc(j.Findings, func(f Finding) bool { return f.Is(conditions...) }); i >= 0 {
 		return &j.Findings[i]
 	}
 	return nil
 }
 
 // unless returns a failure if one of the named conditions was found, and met otherwise.
-func (j Judge) unless(names ...string) setting.Judgment {
-	if f := j.found(names...); f != nil {
+func (j judge) unless(conditions ...*Condition) setting.Judgment {
+	if f := j.found(conditions...); f != nil {
 		return setting.Failing(f.Problem)
 	}
 	return met
 }
 
 // size also judges the key volumes.
-func (j Judge) size() setting.Judgment {
-	if f := j.found("resize-disk-small", "volume-no-disk", "volume-disk-unusable", "pool-order-unfinished",
-		"clone-incomplete", "restore-incomplete"); f != nil {
+func (j judge) size() setting.Judgment {
+	if f := j.found(condResizeDiskSmall, condVolumeNoDisk, condVolumeDiskUnusable, condPoolOrderUnfinished,
+		condCloneIncomplete, condRestoreIncomplete); f != nil {
 		return setting.Failing(f.Problem)
 	}
-	if f := j.found("clone-running", "restore-running", "volume-copying"); f != nil {
+	if f := j.found(condCloneRunning, condRestoreRunning, CondVolumeCopying); f != nil {
 		return setting.Pending(f.Problem)
 	}
 	if j.Growth != "" {
@@ -97,8 +97,8 @@ func (j Judge) size() setting.Judgment {
 }
 
 // settings judges whether the command that has created the resource has stored all of its settings.
-func (j Judge) settings() setting.Judgment {
-	if f := j.found("settings-unfinished", "restore-incomplete"); f != nil && schema.Unconfigured.Of(j.Res).Exists(j.Tree) {
+func (j judge) settings() setting.Judgment {
+	if f := j.found(condSettingsUnfinished, condRestoreIncomplete); f != nil && schema.Unconfigured.Of(j.Res).Exists(j.Tree) {
 		return setting.Blocked(f.Problem)
 	}
 	if verb, unconfigured := schema.Unconfigured.Of(j.Res).Lookup(j.Tree); unconfigured {
@@ -108,16 +108,16 @@ func (j Judge) settings() setting.Judgment {
 }
 
 // census returns the copies, also if no number was asked for.
-func (j Judge) census() pool.Census {
+func (j judge) census() pool.Census {
 	if j.Copies == nil {
-		return takeCensus(j.View)
+		return takeCensus(j.Context)
 	}
 	return CensusOf(j.Tree, j.Res, j.Copies)
 }
 
 // suffice judges whether the healthy copies satisfy a requirement. The result is pending if they do so only together
 // with the copies that are syncing, or whose nodes are drained and unreachable.
-func (j Judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgment {
+func (j judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgment {
 	census := j.census()
 	sound := census.In(pool.Sound)
 	if holds(sound) {
@@ -128,7 +128,7 @@ func (j Judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgme
 	switch {
 	case !holds(slices.Concat(sound, arriving, drained)):
 		for _, c := range census.In(pool.Impaired, pool.Silent, pool.Failed) {
-			lack += fmt.Sprintf("; %s is %s", c.Host, CopyStateText(c.State))
+			lack += fmt.Sprintf("; %s is %s", c.Host, copyStateText(c.State))
 		}
 		return setting.Failing(lack)
 	case len(arriving) > 0:
@@ -137,8 +137,8 @@ func (j Judge) suffice(holds func([]pool.Copy) bool, lack string) setting.Judgme
 	return setting.Pending(drained[0].Host + " is drained")
 }
 
-func (j Judge) copies(*desired.Key) setting.Judgment {
-	if f := j.found("copies-surplus"); f != nil {
+func (j judge) copies(*desired.Key) setting.Judgment {
+	if f := j.found(CondCopiesSurplus); f != nil {
 		return setting.Blocked(f.Problem + ": " + j.typed(f))
 	}
 	if j.Copies == nil || j.Copies.Sound >= j.Copies.Wanted {
@@ -150,7 +150,7 @@ func (j Judge) copies(*desired.Key) setting.Judgment {
 
 // labels judges whether the copies are spread over different values of the label. Too few copies are reported for the
 // key copies, not here.
-func (j Judge) labels(*desired.Key) setting.Judgment {
+func (j judge) labels(*desired.Key) setting.Judgment {
 	if j.Copies == nil || j.Copies.Spread == "" {
 		return met
 	}
@@ -158,8 +158,8 @@ func (j Judge) labels(*desired.Key) setting.Judgment {
 	return j.suffice(spread, "several copies have the same "+j.Copies.Spread)
 }
 
-func (j Judge) pools(*desired.Key) setting.Judgment {
-	f := j.found("copy-in-other-pool")
+func (j judge) pools(*desired.Key) setting.Judgment {
+	f := j.found(condCopyInOtherPool)
 	if f == nil {
 		return met
 	}
@@ -171,14 +171,14 @@ func (j Judge) pools(*desired.Key) setting.Judgment {
 }
 
 // typed returns the action of a finding, with its host unless that is this node.
-func (j Judge) typed(f *FindingFinding) string {
+func (j judge) typed(f *Finding) string {
 	if f.On == j.Node {
 		return f.Action
 	}
 	return "on " + f.On + ": " + f.Action
 }
 
-func (j Judge) flush(*desired.Key) setting.Judgment {
+func (j judge) flush(*desired.Key) setting.Judgment {
 	mode := schema.SyncMode.Of(j.Res).Get(j.Tree)
 	if mode.Members == 0 {
 		return met
@@ -187,10 +187,10 @@ func (j Judge) flush(*desired.Key) setting.Judgment {
 	if verdict := j.suffice(enough, fmt.Sprintf("it needs %d healthy copies", mode.Members+1)); verdict != met {
 		return verdict
 	}
-	if f := j.found("flush-waits", "flush-will-wait", "sync-copies-missing", "no-primary"); f != nil {
+	if f := j.found(CondFlushWaits, CondFlushWillWait, condSyncCopiesMissing, condNoPrimary); f != nil {
 		return setting.Failing(f.Problem)
 	}
-	if f := j.found("no-standby"); f != nil {
+	if f := j.found(CondNoStandby); f != nil {
 		if verdict := j.standbys(desired.AutoFailover); verdict.State == setting.OnItsWay {
 			return verdict
 		}
@@ -203,9 +203,9 @@ func (j Judge) flush(*desired.Key) setting.Judgment {
 	return met
 }
 
-func (j Judge) standbys(*desired.Key) setting.Judgment {
+func (j judge) standbys(*desired.Key) setting.Judgment {
 	r := j.Failover
-	if f := j.found("failover-paused"); f != nil {
+	if f := j.found(condFailoverPaused); f != nil {
 		return setting.Blocked(f.Problem)
 	}
 	if r == nil || r.Ready || r.Switch != string(schema.FailoverOn) {
@@ -227,13 +227,13 @@ func (j Judge) standbys(*desired.Key) setting.Judgment {
 }
 
 // proofs judges whether the scheduled scrubs confirm the data in time.
-func (j Judge) proofs(*desired.Key) setting.Judgment { return j.unless("verify-overdue") }
+func (j judge) proofs(*desired.Key) setting.Judgment { return j.unless(condVerifyOverdue) }
 
-func (j Judge) pitr(*desired.Key) setting.Judgment {
-	return j.keeping(policy.Retention, "retention-short", "retention-damaged", "snapshot-dir-missing")
+func (j judge) pitr(*desired.Key) setting.Judgment {
+	return j.keeping(policy.Retention, condRetentionShort, condRetentionDamaged, condSnapshotDirMissing)
 }
 
-func (j Judge) archive(*desired.Key) setting.Judgment {
+func (j judge) archive(*desired.Key) setting.Judgment {
 	for _, f := range j.Targets {
 		for _, m := range j.policies().Keepers(policy.Archive) {
 			if f.Link == schema.Target.Of(m.Host, m.Archive.Target).Path {
@@ -241,11 +241,11 @@ func (j Judge) archive(*desired.Key) setting.Judgment {
 			}
 		}
 	}
-	return j.keeping(policy.Archive, "archive-behind")
+	return j.keeping(policy.Archive, condArchiveBehind)
 }
 
 // keeping judges a retention or an archive. A member with one of the faults does not meet it.
-func (j Judge) keeping(k policy.Kind, faults ...string) setting.Judgment {
+func (j judge) keeping(k policy.Kind, faults ...*Condition) setting.Judgment {
 	if !policy.Concerns(j.Tree, j.Res, j.Members...) {
 		return met
 	}
@@ -253,14 +253,14 @@ func (j Judge) keeping(k policy.Kind, faults ...string) setting.Judgment {
 	if differing := res.Differing(k); len(differing) > 0 {
 		return setting.Blocked(fmt.Sprintf("%s has the %s %s", differing[0].Host, k, differing[0].Words(k)))
 	}
-	if f := j.found(string(k) + "-unmet"); f != nil {
+	if f := j.found(unmetCondition[k]); f != nil {
 		return setting.Failing(f.Problem)
 	}
-	if f := j.found("target-missing"); f != nil && k == policy.Archive {
+	if f := j.found(condTargetMissing); f != nil && k == policy.Archive {
 		return setting.Blocked(f.Problem)
 	}
 	isFaulty := func(host string) bool {
-		return slices.ContainsFunc(j.Findings, func(f FindingFinding) bool { return f.About == host && slices.Contains(faults, f.Name) })
+		return slices.ContainsFunc(j.Findings, func(f Finding) bool { return f.About == host && f.Is(faults...) })
 	}
 	verdict := res.Judge(k, func(host string) bool { return j.Silent(host) || isFaulty(host) })
 	if verdict.State == setting.NotMet && j.found(faults...) != nil {
@@ -269,17 +269,17 @@ func (j Judge) keeping(k policy.Kind, faults ...string) setting.Judgment {
 	return verdict
 }
 
-// UnmetVoters judges the key voters. r can be nil.
-func UnmetVoters(v *View, r *FindingVotersReport) []FindingWishReport {
+// unmetVoters judges the key voters. r can be nil.
+func unmetVoters(c *Context, r *VotersReport) []WishReport {
 	if r == nil {
 		return nil
 	}
-	return reportOf("", "voters", judgeVoters(v, r))
+	return reportOf("", "voters", judgeVoters(c, r))
 }
 
-func judgeVoters(v *View, r *FindingVotersReport) setting.Judgment {
-	removed := desired.RemovedVoters(v.Tree)
-	unexcused := lists.Filter(r.Missing, func(node string) bool { return !v.Silent(node) || !v.MayBeOff(node) })
+func judgeVoters(c *Context, r *VotersReport) setting.Judgment {
+	removed := desired.RemovedVoters(c.Tree)
+	unexcused := lists.Filter(r.Missing, func(node string) bool { return !c.Silent(node) || !c.MayBeOff(node) })
 	switch {
 	case len(removed) > 0:
 		return setting.Blocked("the voter " + removed[0] + " has left the cluster, and no other node has its vote")

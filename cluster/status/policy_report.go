@@ -10,8 +10,8 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// FindingWishReport is a key of cluster.yaml that is not satisfied, with the cause.
-type FindingWishReport struct {
+// WishReport is a key of cluster.yaml that is not satisfied, with the cause.
+type WishReport struct {
 	Resource     string `json:"resource"` // empty for the voters
 	Key          string `json:"key"`
 	State        string `json:"state"` // "on its way" or "not met"
@@ -24,11 +24,11 @@ const maxPolicyNames = 3
 
 // PolicySentences returns one sentence for each key and state, with the cause of its first resource. Keys of which it
 // would say the same share a sentence.
-func PolicySentences(list []FindingWishReport) []string {
+func PolicySentences(list []WishReport) []string {
 	var statements []policyStatement
 	keys := map[policyStatement][]string{}
 	for i, w := range list {
-		isSimilar := func(other FindingWishReport) bool { return other.Key == w.Key && other.State == w.State }
+		isSimilar := func(other WishReport) bool { return other.Key == w.Key && other.State == w.State }
 		if slices.ContainsFunc(list[:i], isSimilar) {
 			continue
 		}
@@ -45,13 +45,13 @@ func PolicySentences(list []FindingWishReport) []string {
 type policyStatement struct{ ofResources, state, cause string }
 
 // statementAbout sums up reports that have the same key and state.
-func statementAbout(similar []FindingWishReport) policyStatement {
+func statementAbout(similar []WishReport) policyStatement {
 	first := similar[0]
 	s := policyStatement{state: first.State, cause: first.Cause}
 	if first.Resource != "" {
-		s.ofResources = " of " + wording.Names(lists.Map(similar, func(w FindingWishReport) string { return w.Resource }), maxPolicyNames)
+		s.ofResources = " of " + wording.Names(lists.Map(similar, func(w WishReport) string { return w.Resource }), maxPolicyNames)
 	}
-	if slices.ContainsFunc(similar, func(w FindingWishReport) bool { return w.Cause != first.Cause }) {
+	if slices.ContainsFunc(similar, func(w WishReport) bool { return w.Cause != first.Cause }) {
 		s.cause = "for " + first.Resource + ", " + s.cause
 	}
 	return s

@@ -13,10 +13,10 @@ import (
 // stepLimit is how long a policy can wait for a step that a running marsd takes in its next round.
 const stepLimit = 5 * time.Minute
 
-// FindStalledSteps reports such steps after their limit. Any other problem can be their cause, and takes their place.
+// findStalledSteps reports such steps after their limit. Any other problem can be their cause, and takes their place.
 // The reports can be nil.
-func FindStalledSteps(x *Finder, failover *FindingAutoFailoverReport, app *FindingServiceReport) {
-	if slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return f.Severity > FindingInfo }) {
+func findStalledSteps(x *finder, failover *AutoFailoverReport, app *ServiceReport) {
+	if slices.ContainsFunc(x.Findings, func(f Finding) bool { return f.Severity > Info }) {
 		return
 	}
 	if _, incomplete := schema.CloneOf(x.Tree, x.Res); incomplete {
@@ -33,7 +33,7 @@ func FindStalledSteps(x *Finder, failover *FindingAutoFailoverReport, app *Findi
 }
 
 // isOverdue reports whether a member has been at work for stepLimit since the last change of some links.
-func isOverdue(x *Finder, member string, links ...string) bool {
+func isOverdue(x *finder, member string, links ...string) bool {
 	beginnings := []string{
 		schema.Alive.Of(member).Path,
 		schema.Disk.Of(x.Res, member).Path,
@@ -48,7 +48,7 @@ func isOverdue(x *Finder, member string, links ...string) bool {
 }
 
 // findStalledKeepers reports the keepers that have not taken a longer policy, or whose recovery window does not grow.
-func findStalledKeepers(x *Finder, k policy.Kind, link string) {
+func findStalledKeepers(x *finder, k policy.Kind, link string) {
 	if !policy.Wanted(x.Tree, x.Res).Has(k) {
 		return
 	}
@@ -66,36 +66,36 @@ func findStalledKeepers(x *Finder, k policy.Kind, link string) {
 			changes = append(changes, schema.Retained.Of(x.Res, m.Host).Path)
 		}
 		if x.Synced(m.Host) && isOverdue(x, m.Host, changes...) {
-			x.Add(string(k)+"-unmet", link, "desired", res.Wanted.Words(k), "cause", m.Host+" has not begun yet", "on", m.Host)
+			x.Add(unmetCondition[k], link, "desired", res.Wanted.Words(k), "cause", m.Host+" has not begun yet", "on", m.Host)
 		}
 	}
 }
 
-func findStalledSyncMode(x *Finder) {
+func findStalledSyncMode(x *finder) {
 	primary := x.Designated()
 	wanted := schema.SyncMode.Of(x.Res)
-	if wanted.Get(x.Tree).Members == 0 || !x.Is(schema.IsPrimary, primary) {
+	if wanted.Get(x.Tree).Members == 0 || !x.is(schema.IsPrimary, primary) {
 		return
 	}
 	inForce := schema.SyncModeInForce.Of(x.Res, primary)
 	if inForce.Get(x.Tree).Members > 0 || !isOverdue(x, primary, wanted.Path, inForce.Path) {
 		return
 	}
-	f := x.Add("flush-will-wait", wanted.Path, "member", primary, "mode", wanted.Get(x.Tree).String(),
+	f := x.Add(CondFlushWillWait, wanted.Path, "member", primary, "mode", wanted.Get(x.Tree).String(),
 		"needed", "marsd on "+primary, "cause", "that marsd has not put the mode in force", "command", revive(x, primary), "at", primary)
 	f.Effect = "flushed writes may exist only on " + primary + ". Look in the journal for an error about the sync mode"
 }
 
-func findStalledChecks(x *Finder) {
+func findStalledChecks(x *finder) {
 	for _, m := range uncheckedMembers(x) {
 		if isOverdue(x, m, serviceLinks(x)...) {
-			x.Add("service-unfit", schema.Service.Of(x.Res, m).Path, "member", m, "cause", "its marsd has not checked the settings of the service")
+			x.Add(condServiceUnfit, schema.Service.Of(x.Res, m).Path, "member", m, "cause", "its marsd has not checked the settings of the service")
 		}
 	}
 }
 
 // serviceLinks returns the links whose change makes the members check the service again.
-func serviceLinks(x *Finder) []string {
+func serviceLinks(x *finder) []string {
 	links := []string{
 		schema.ServiceUnits.Of(x.Res).Path,
 		schema.ServiceAddress.Of(x.Res).Path,

@@ -15,27 +15,27 @@ import (
 	"mars/symlinktree"
 )
 
-// FindingCopiesReport compares the copies of a resource with the number that was asked for. Backup nodes do not count.
-type FindingCopiesReport struct {
-	Wanted       int                 `json:"wanted"` // 0: no number was asked for
-	Sound        int                 `json:"sound"`
-	Spread       string              `json:"spread,omitempty"`
-	Pool         string              `json:"pool,omitempty"`
-	ReplaceAfter int64               `json:"replace_after_seconds,omitempty"`
-	Replicas     []FindingCopyReport `json:"replicas"`
+// CopiesReport compares the copies of a resource with the number that was asked for. Backup nodes do not count.
+type CopiesReport struct {
+	Wanted       int          `json:"wanted"` // 0: no number was asked for
+	Sound        int          `json:"sound"`
+	Spread       string       `json:"spread,omitempty"`
+	Pool         string       `json:"pool,omitempty"`
+	ReplaceAfter int64        `json:"replace_after_seconds,omitempty"`
+	Replicas     []CopyReport `json:"replicas"`
 }
 
-// FindingCopyReport is one replica of a FindingCopiesReport.
-type FindingCopyReport struct {
+// CopyReport is one replica of a CopiesReport.
+type CopyReport struct {
 	Host  string        `json:"host"`
 	State string        `json:"state"`           // sound, arriving, impaired, silent, lost or left
 	For   time.Duration `json:"-"`               // how long it has been unreachable, lost or left
 	Label string        `json:"label,omitempty"` // its value of the label of the spread
 }
 
-// CopyStateText returns the state of a copy for a sentence. Scripts rely on the values themselves, which are older
+// copyStateText returns the state of a copy for a sentence. Scripts rely on the values themselves, which are older
 // words.
-func CopyStateText(state pool.CopyState) string {
+func copyStateText(state pool.CopyState) string {
 	switch state {
 	case pool.Sound:
 		return "healthy"
@@ -50,17 +50,17 @@ func CopyStateText(state pool.CopyState) string {
 }
 
 // Copies reports on the copies of the resource.
-func Copies(c *View) *FindingCopiesReport {
+func (c *Context) Copies() *CopiesReport {
 	census := takeCensus(c)
-	r := &FindingCopiesReport{census.Copies, len(census.In(pool.Sound)), census.Spread, census.Pool, census.ReplaceAfter, []FindingCopyReport{}}
+	r := &CopiesReport{census.Copies, len(census.In(pool.Sound)), census.Spread, census.Pool, census.ReplaceAfter, []CopyReport{}}
 	for _, x := range census.List {
-		r.Replicas = append(r.Replicas, FindingCopyReport{x.Host, string(x.State), x.For, x.Label})
+		r.Replicas = append(r.Replicas, CopyReport{x.Host, string(x.State), x.For, x.Label})
 	}
 	return r
 }
 
 // CensusOf returns the census from which a report was made.
-func CensusOf(t schema.Getter, r symlinktree.Resource, report *FindingCopiesReport) pool.Census {
+func CensusOf(t schema.Reader, r symlinktree.Resource, report *CopiesReport) pool.Census {
 	census := pool.Census{CopyPolicy: pool.PolicyOf(t, r)}
 	for _, x := range report.Replicas {
 		census.List = append(census.List, pool.Copy{Host: x.Host, State: pool.CopyState(x.State), For: x.For, Label: x.Label,
@@ -69,11 +69,11 @@ func CensusOf(t schema.Getter, r symlinktree.Resource, report *FindingCopiesRepo
 	return census
 }
 
-func takeCensus(c *View) pool.Census {
-	t, r := c.Tree, c.Res
+func takeCensus(c *Context) pool.Census {
+	t, r := c.Tree, c.Resource()
 	census := pool.Census{CopyPolicy: pool.PolicyOf(t, r)}
 	placement := schema.Placed.Of(r).Get(t)
-	hosts := symlinktree.Members(t, c.Res)
+	hosts := symlinktree.Members(t, c.Resource())
 	for _, replica := range placement.Replicas {
 		if !slices.Contains(hosts, replica.Host) && schema.Address.Of(replica.Host).Exists(t) {
 			hosts = append(hosts, replica.Host)
@@ -100,15 +100,15 @@ func takeCensus(c *View) pool.Census {
 
 // copyState returns the state of the copy of a host, and for how long it has been away. replica is its entry in the
 // placement, if it has one.
-func copyState(c *View, host string, replica schema.PlacedReplica) (pool.CopyState, time.Duration) {
-	t, r := c.Tree, c.Res
+func copyState(c *Context, host string, replica schema.PlacedReplica) (pool.CopyState, time.Duration) {
+	t, r := c.Tree, c.Resource()
 	joined := schema.Disk.Of(r, host).Exists(t)
 	state := c.Member(host)
 	attached := !state.Has(member.Closed)
 	report, _ := pool.Report(t, r, replica)
 	poolBroken := schema.Pool.Of(host, replica.Pool).Get(t).Problem != ""
 	tree := message.OfNode(host).Get(t, message.KeyTree)
-	cannotAttach := !attached && c.Is(schema.Attach, host)
+	cannotAttach := !attached && c.is(schema.Attach, host)
 	diskUnusable := report.Problem != "" && (poolBroken || !joined || cannotAttach)
 	neverOpened := !attached && !schema.DiskSize.Of(r, host).Exists(t)
 	switch {
@@ -128,7 +128,7 @@ func copyState(c *View, host string, replica schema.PlacedReplica) (pool.CopySta
 		return pool.Failed, c.Age(diskstate.Of(t, r, host).Since)
 	case copyStopped(c, host):
 		return pool.Failed, c.Age(schema.CopyStopped.Of(r, host).Read(t).Stamp)
-	case !joined, neverOpened, c.Is(schema.Attach, host) && !c.Synced(host):
+	case !joined, neverOpened, c.is(schema.Attach, host) && !c.Synced(host):
 		return pool.Arriving, 0
 	case !state.Allows(member.Copy):
 		return pool.Impaired, 0
@@ -136,6 +136,6 @@ func copyState(c *View, host string, replica schema.PlacedReplica) (pool.CopySta
 	return pool.Sound, 0
 }
 
-func copyStopped(c *View, host string) bool {
-	return c.Is(schema.CopyStopped, host) && !c.Synced(host)
+func copyStopped(c *Context, host string) bool {
+	return c.is(schema.CopyStopped, host) && !c.Synced(host)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // findClone reports an incomplete clone. Its command runs as long as its temporary snapshot exists.
-func findClone(x *Finder) {
+func findClone(x *finder) {
 	order, incomplete := schema.CloneOf(x.Tree, x.Res)
 	replicas := schema.Placed.Of(x.Res).Get(x.Tree).Replicas
 	if !incomplete || len(replicas) == 0 {
@@ -23,36 +23,36 @@ func findClone(x *Finder) {
 		return
 	}
 	if schema.Snapshot.Of(symlinktree.Resource(order.Source), host, order.Snapshot).Exists(x.Tree) && !x.Silent(host) {
-		x.Add("clone-running", link, "member", host, "source", order.Source)
+		x.Add(condCloneRunning, link, "member", host, "source", order.Source)
 		return
 	}
 	command := fmt.Sprintf("marsadm clone %s %s", input.ShellWord(order.Source), x.Res)
 	if order.Moment != "" {
 		command += " --at " + input.ShellWord(order.Moment)
 	}
-	x.Add("clone-incomplete", link, "member", host, "source", order.Source, "command", command)
+	x.Add(condCloneIncomplete, link, "member", host, "source", order.Source, "command", command)
 }
 
 // findRestore reports an incomplete restore. Its command runs as long as marsd on host has its feed.
-func findRestore(x *Finder, order schema.CloneOrder, link, host string) {
+func findRestore(x *finder, order schema.CloneOrder, link, host string) {
 	if feed, ok := schema.Feed.Of(x.Res, host).Lookup(x.Tree); ok && feed.Token == order.Token && !x.Silent(host) {
-		x.Add("restore-running", link, "member", host, "source", order.Source)
+		x.Add(condRestoreRunning, link, "member", host, "source", order.Source)
 		return
 	}
-	x.Add("restore-incomplete", link, "member", host, "source", order.Source, "command", repeatedRestore(x.View, order, host))
+	x.Add(condRestoreIncomplete, link, "member", host, "source", order.Source, "command", repeatedRestore(x.Context, order, host))
 }
 
 // repeatedRestore returns the command that completes a restore on its host.
-func repeatedRestore(v *View, order schema.CloneOrder, host string) string {
+func repeatedRestore(c *Context, order schema.CloneOrder, host string) string {
 	options := RestoreOptions(order)
-	if origin := schema.OriginOf(v.Tree, v.Res); origin != nil && origin.Rehearsal { // version 0.5 records no origin
+	if origin := schema.OriginOf(c.Tree, c.Resource()); origin != nil && origin.Rehearsal { // version 0.5 records no origin
 		options = append(options, "--rehearsal")
 	}
-	if !schema.Unconfigured.Of(v.Res).Is(v.Tree, restoreCommand.verb) {
-		return "marsadm restore " + input.ShellWords(append([]string{order.Source, "--as", string(v.Res)}, options...)...)
+	if !schema.Unconfigured.Of(c.Resource()).Is(c.Tree, restoreCommand.verb) {
+		return "marsadm restore " + input.ShellWords(append([]string{order.Source, "--as", string(c.Resource())}, options...)...)
 	}
 	// --as would leave out the settings and the other resources.
-	if record, _ := restoreCommand.recordOf(v); record.Host == host && continuesRestore(v, record, order) {
+	if record, _ := restoreCommand.recordOf(c); record.Host == host && continuesRestore(c, record, order) {
 		return restoreCommand.line(record.Args)
 	}
 	return restoreCommand.line(append([]string{order.Source}, options...))
@@ -60,13 +60,13 @@ func repeatedRestore(v *View, order schema.CloneOrder, host string) string {
 
 // continuesRestore reports whether the last restore --all has the target, the recovery point and the secrets of a
 // request. It can be a later command, which has failed for the lack of one.
-func continuesRestore(v *View, record schema.UnfinishedCommand, order schema.CloneOrder) bool {
-	if !covers(record.Args, v.Res) {
+func continuesRestore(c *Context, record schema.UnfinishedCommand, order schema.CloneOrder) bool {
+	if !covers(record.Args, c.Resource()) {
 		return false
 	}
 	target := record.Args[0]
 	if symlinktree.ValidName(target) == nil {
-		target = schema.Target.Of(record.Host, target).Get(v.Tree).Address
+		target = schema.Target.Of(record.Host, target).Get(c.Tree).Address
 	}
 	ordered := RestoreOptions(order)
 	differs := func(option string) bool { return optionValue(record.Args, option) != optionValue(ordered, option) }

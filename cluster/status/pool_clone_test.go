@@ -28,7 +28,7 @@ func TestRepeatedRestore(t *testing.T) {
 		"then without the key": {afterAll("/t", "--at", "noon"), byOrder},
 		"then another target":  {afterAll("/u", "--at", "noon", "--key", "/k"), byOrder},
 	} {
-		if got := repeatedRestore(&View{Tree: tt.tree, Res: "r"}, order, "a"); got != "marsadm restore "+tt.want {
+		if got := repeatedRestore(&Context{Tree: tt.tree, Res: "r"}, order, "a"); got != "marsadm restore "+tt.want {
 			t.Errorf("%s: %q, want the arguments %q", name, got, tt.want)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// FindOtherPools explains that copies are not in the pool of the policy. It names one at a time, because each move
+// findOtherPools explains that copies are not in the pool of the policy. It names one at a time, because each move
 // frees a node for the next one. report can be nil.
-func FindOtherPools(x *Finder, report *FindingCopiesReport) {
+func findOtherPools(x *finder, report *CopiesReport) {
 	if report == nil || report.Pool == "" {
 		return
 	}
@@ -24,12 +24,12 @@ func FindOtherPools(x *Finder, report *FindingCopiesReport) {
 	isSecondary := func(r schema.PlacedReplica) bool { return r.Host != x.Designated() }
 	next := misplaced[max(0, slices.IndexFunc(misplaced, isSecondary))]
 	hint, command, on := howToChangePool(x, CensusOf(x.Tree, x.Res, report), next.Host)
-	x.Add("copy-in-other-pool", schema.WantedCopies.Of(x.Res).Path, "member", next.Host, "pool", next.Pool, "wanted", report.Pool,
+	x.Add(condCopyInOtherPool, schema.WantedCopies.Of(x.Res).Path, "member", next.Host, "pool", next.Pool, "wanted", report.Pool,
 		"hint", hint, "command", command, "on", on)
 }
 
 // howToChangePool returns the next step that brings the copy of a host into the pool of the policy.
-func howToChangePool(x *Finder, census pool.Census, host string) (hint, command, on string) {
+func howToChangePool(x *finder, census pool.Census, host string) (hint, command, on string) {
 	t, r := x.Tree, x.Res
 	others := lists.Filter(census.Counted(0), func(c pool.Copy) bool { return c.Host != host })
 	offers := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return x.Silent(o.Host) })

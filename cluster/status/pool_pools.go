@@ -13,8 +13,8 @@ import (
 	"mars/internal/format/wording"
 )
 
-// FindingPoolReport is a pool of a node.
-type FindingPoolReport struct {
+// PoolReport is a pool of a node.
+type PoolReport struct {
 	Host         string            `json:"host"`
 	Name         string            `json:"name"`
 	Kind         string            `json:"kind"`
@@ -27,44 +27,44 @@ type FindingPoolReport struct {
 	Problem      string            `json:"problem,omitempty"`
 }
 
-// Pools returns the pools of a host.
-func Pools(c *View, host string) (list []FindingPoolReport) {
+// pools returns the pools of a host.
+func pools(c *Context, host string) (list []PoolReport) {
 	for _, o := range pool.OffersOf(c.Tree, host) {
 		list = append(list,
-			FindingPoolReport{o.Host, o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks,
+			PoolReport{o.Host, o.Name, o.Kind, o.Labels, o.Limit, o.Used, o.Free, o.Backing, o.Disks,
 				o.Problem})
 	}
 	return list
 }
 
-// FindEvacuationNotes explains that the host is evacuated.
-func FindEvacuationNotes(x *Finder) {
+// findEvacuationNotes explains that the host is evacuated.
+func findEvacuationNotes(x *finder) {
 	if link := schema.Evacuated.Of(x.Host); link.Get(x.Tree) {
-		x.Add("evacuated", link.Path)
+		x.Add(condEvacuated, link.Path)
 	}
 }
 
-// FindPools reports the problems of the pools of the host.
-func FindPools(x *Finder) {
+// findPools reports the problems of the pools of the host.
+func findPools(x *finder) {
 	for _, o := range pool.OffersOf(x.Tree, x.Host) {
 		link, show := schema.Pool.Of(o.Host, o.Name).Path, "lvs"
 		if o.Kind == conf.DirPool {
 			show = "df -h"
 		}
 		if o.Problem != "" {
-			x.Add("pool-broken", link, "pool", o.Name, "cause", o.Problem, "command", show)
+			x.Add(condPoolBroken, link, "pool", o.Name, "cause", o.Problem, "command", show)
 		}
 		if o.Low {
-			x.Add("pool-low", link, "pool", o.Name, "free", wording.Bytes(o.Backing), "command", show)
+			x.Add(condPoolLow, link, "pool", o.Name, "free", wording.Bytes(o.Backing), "command", show)
 		}
 		if o.Unused > 0 {
-			x.Add("pool-disk-unused", link, "pool", o.Name, "count", fmt.Sprint(o.Unused), "path", o.Example)
+			x.Add(condPoolDiskUnused, link, "pool", o.Name, "count", fmt.Sprint(o.Unused), "path", o.Example)
 		}
 	}
 }
 
-// FindPlacement reports the requests for pool disks that are not finished.
-func FindPlacement(x *Finder) (found bool) {
+// findPlacement reports the requests for pool disks that are not finished.
+func findPlacement(x *finder) (found bool) {
 	t, r := x.Tree, x.Res
 	link := schema.Placed.Of(r).Path
 	before := len(x.Findings)
@@ -78,12 +78,12 @@ func FindPlacement(x *Finder) (found bool) {
 		}
 		switch {
 		case report.Problem != "":
-			x.Add("pool-disk-failed", schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause",
+			x.Add(condPoolDiskFailed, schema.PoolReport.Of(r, host).Path, "member", host, "pool", replica.Pool, "cause",
 				report.Problem)
-		case copyStopped(x.View, host):
-			x.Add("pool-copy-stopped", schema.CopyStopped.Of(r, host).Path, "member", host, "pool", replica.Pool)
+		case copyStopped(x.Context, host):
+			x.Add(condPoolCopyStopped, schema.CopyStopped.Of(r, host).Path, "member", host, "pool", replica.Pool)
 		case !joined:
-			x.Add("pool-disk-awaited", link, "member", host, "pool", replica.Pool)
+			x.Add(condPoolDiskAwaited, link, "member", host, "pool", replica.Pool)
 		case replica.Replaces != "" && !removing && x.Consistent(host, false):
 			unfinishedMove(x, replica)
 		}
@@ -92,12 +92,12 @@ func FindPlacement(x *Finder) (found bool) {
 	if len(x.Findings) == before {
 		diskOrder(x)
 	}
-	Sort(x.Findings[before:])
+	sort(x.Findings[before:])
 	return len(x.Findings) > before
 }
 
 // diskOrder reports a resize or add-volume that has ended after the pools had made its disks.
-func diskOrder(x *Finder) {
+func diskOrder(x *finder) {
 	t, r := x.Tree, x.Res
 	link := schema.DiskOrder.Of(r)
 	order, isNew := pool.NewVolume(t, r)
@@ -116,12 +116,12 @@ func diskOrder(x *Finder) {
 		command = fmt.Sprintf("marsadm add-volume %s %s --size %s", r, input.ShellWord(order.Volume), size)
 	}
 	if isNew || order.Start == 0 {
-		x.Add("pool-order-unfinished", link.Path, "device", device, "size", size, "command", command)
+		x.Add(condPoolOrderUnfinished, link.Path, "device", device, "size", size, "command", command)
 	}
 }
 
 // findRemoval reports a move, or a cancellation, in its last stage.
-func findRemoval(x *Finder) (found bool) {
+func findRemoval(x *finder) (found bool) {
 	to, end, found := pool.Removal(x.Tree, x.Res)
 	if !found {
 		return false
@@ -130,12 +130,12 @@ func findRemoval(x *Finder) (found bool) {
 	if end.Host == to.Host {
 		what, keeper = "cancelled move", to.Replaces
 	}
-	x.Add("move-removing", schema.MoveEnd.Of(x.Res).Path, "what", what, "from", to.Replaces, "to", to.Host, "leaver", end.Host, "keeper", keeper)
+	x.Add(condMoveRemoving, schema.MoveEnd.Of(x.Res).Path, "what", what, "from", to.Replaces, "to", to.Host, "leaver", end.Host, "keeper", keeper)
 	return true
 }
 
 // unfinishedMove advises to finish a move, or to cancel it if its end would lose data.
-func unfinishedMove(x *Finder, to schema.PlacedReplica) {
+func unfinishedMove(x *finder, to schema.PlacedReplica) {
 	nodes, hint := input.ShellWords(to.Replaces, to.Host), ""
 	if lost := loss.Of(x.Tree, x.Res, loss.Replacement(x.Tree, x.Res, to), x.Real); len(lost) > 0 {
 		nodes, hint = input.ShellWords(to.Host, to.Replaces), ". The action cancels the move, because completing it would lose "+lost.String()
@@ -143,5 +143,5 @@ func unfinishedMove(x *Finder, to schema.PlacedReplica) {
 	if report := schema.TransferTo(x.Tree, x.Res, to); report.Text != "" {
 		hint += fmt.Sprintf(". Transfer of the snapshots and the recovery window (%s): %s", report.Phase, report.Text)
 	}
-	x.Add("move-unfinished", schema.Placed.Of(x.Res).Path, "from", to.Replaces, "to", to.Host, "nodes", nodes, "hint", hint)
+	x.Add(CondMoveUnfinished, schema.Placed.Of(x.Res).Path, "from", to.Replaces, "to", to.Host, "nodes", nodes, "hint", hint)
 }

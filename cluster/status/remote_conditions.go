@@ -2,33 +2,38 @@ package status
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"mars/cluster/model/remote"
 	"mars/internal/format/schema"
 )
 
-// AttachmentConditions is the part of Conditions about remote attachments.
-var AttachmentConditions = []Row{
-	{"device-waits", FindingWarning, "", "the device on {member} gets no answer from a primary: {cause}",
-		"its requests wait, and fail after nbd-dead-timeout{hint}",
-		"{command}", "{at}"},
-	{"device-stale", FindingCritical, "", "the device on {member} is stale: {cause}",
-		"each request fails, so that applications never read older data. " +
-			"Stop the applications, close the device, and open it again",
-		"{command}", "{member}"},
-	{"device-read-only", FindingWarning, "", "the device on {member} is in use, but {cause}",
-		"applications get errors when they write, and their caches are out of date. Stop these applications",
-		"{command}", "{member}"},
-	{"opener-silent", FindingWarning, "", "the device is open on {member}, which is unreachable",
-		"it stays {state} for {member}. If that node stays down: marsadm close-device {res} --host={member} --force",
-		"systemctl start marsd", "{member}"},
-}
+// attachmentConditions is the part of Conditions about remote attachments.
+var attachmentConditions table
 
-// FindAttachments reports the conditions of all remote attachments. stopUsers returns the command that ends the use of
+// The conditions of attachmentConditions.
+var (
+	condDeviceWaits = attachmentConditions.add("device-waits", Warning, "",
+		"the device on {member} gets no answer from a primary: {cause}",
+		"its requests wait, and fail after nbd-dead-timeout{hint}",
+		"{command}", "{at}")
+	condDeviceStale = attachmentConditions.add("device-stale", Critical, "", "the device on {member} is stale: {cause}",
+		"each request fails, so that applications never read older data. "+
+			"Stop the applications, close the device, and open it again",
+		"{command}", "{member}")
+	condDeviceReadOnly = attachmentConditions.add("device-read-only", Warning, "",
+		"the device on {member} is in use, but {cause}",
+		"applications get errors when they write, and their caches are out of date. Stop these applications",
+		"{command}", "{member}")
+	condOpenerSilent = attachmentConditions.add("opener-silent", Warning, "",
+		"the device is open on {member}, which is unreachable",
+		"it stays {state} for {member}. If that node stays down: marsadm close-device {res} --host={member} --force",
+		"systemctl start marsd", "{member}", effectOfSilence, blocksApplication)
+)
+
+// findAttachments reports the conditions of all remote attachments. stopUsers returns the command that ends the use of
 // a host's device, or shows its users.
-func FindAttachments(x *Finder, reports []FindingOpeningReport, stopUsers func(host string) string) {
+func findAttachments(x *finder, reports []OpeningReport, stopUsers func(host string) string) {
 	if x.Silent(x.Node) {
 		return // the links are out of date
 	}
@@ -40,7 +45,7 @@ func FindAttachments(x *Finder, reports []FindingOpeningReport, stopUsers func(h
 			if r.ReadOnly {
 				state = "open read-only"
 			}
-			x.Add("opener-silent", schema.OpenOrder.Of(x.Res, r.Host).Path, "member", r.Host, "state", state)
+			x.Add(condOpenerSilent, schema.OpenOrder.Of(x.Res, r.Host).Path, "member", r.Host, "state", state)
 		case r.Stale:
 			command := "marsadm close-device " + string(x.Res)
 			if r.OpenCount > 0 && schema.Role.Of(x.Res, r.Host).Exists(x.Tree) && !schema.OpenOrder.Of(x.Res, r.Host).Exists(x.Tree) {
@@ -48,15 +53,15 @@ func FindAttachments(x *Finder, reports []FindingOpeningReport, stopUsers func(h
 			} else if r.OpenCount > 0 {
 				command = stopUsers(r.Host) + "; " + command
 			}
-			x.Add("device-stale", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
+			x.Add(condDeviceStale, schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", command,
 				"cause", r.Problem)
 		case r.Waits || r.Stalled:
 			findWaitingAttachment(x, r)
 		case r.Refuses && r.OpenCount > 0:
-			x.Add("device-read-only", schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", stopUsers(r.Host),
+			x.Add(condDeviceReadOnly, schema.Opened.Of(x.Res, r.Host).Path, "member", r.Host, "command", stopUsers(r.Host),
 				"cause", "it lacks the right to write")
 		case r.Forwarded && refused.Read(x.Tree).State == schema.Present:
-			f := x.Add("clients-refused", refused.Path, "host", r.Host, "member", r.Host, "clients", refused.Get(x.Tree))
+			f := x.Add(condClientsRefused, refused.Path, "host", r.Host, "member", r.Host, "clients", refused.Get(x.Tree))
 			f.On = cmp.Or(x.Designated(), f.On) // the command needs a member
 		}
 	}
@@ -67,13 +72,13 @@ func FindAttachments(x *Finder, reports []FindingOpeningReport, stopUsers func(h
 // moved.
 const usualAttachmentWait = 5 * time.Second
 
-func findWaitingAttachment(x *Finder, r FindingOpeningReport) {
+func findWaitingAttachment(x *finder, r OpeningReport) {
 	link := schema.Opened.Of(x.Res, r.Host).Path
 	primary := x.Designated()
 	res := string(x.Res)
 	old := func(path string) bool { return x.Stamp(path) == 0 || x.Age(x.Stamp(path)) >= usualAttachmentWait }
 	// The text of the problem, and so the age of the link, can change with each attempt.
-	fails := r.Problem != "" && x.Is(schema.IsPrimary, primary) && old(schema.IsPrimary.Of(x.Res, primary).Path)
+	fails := r.Problem != "" && x.is(schema.IsPrimary, primary) && old(schema.IsPrimary.Of(x.Res, primary).Path)
 	if !old(schema.OpenOrder.Of(x.Res, r.Host).Path) || (!old(link) && !fails && !r.Stalled) {
 		return
 	}
@@ -101,7 +106,7 @@ func findWaitingAttachment(x *Finder, r FindingOpeningReport) {
 		if taker != "" {
 			hint = ". If " + primary + " stays down, fail over on " + taker + ": marsadm failover " + res
 		}
-	case !x.Is(schema.IsPrimary, primary):
+	case !x.is(schema.IsPrimary, primary):
 		cause = primary + " is not ready"
 		hint = ". The action shows what " + primary + " is waiting for"
 		command = "marsadm why " + res
@@ -113,14 +118,14 @@ func findWaitingAttachment(x *Finder, r FindingOpeningReport) {
 	case r.Stalled:
 		hint += ". If " + primary + " reports no problem, check that large packets reach it (MTU)"
 	}
-	f := x.Add("device-waits", link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at)
+	f := x.Add(condDeviceWaits, link, "member", r.Host, "cause", cause, "hint", hint, "command", command, "at", at)
 	if r.OpenCount > 0 {
-		f.Worse(FindingCritical)
+		f.Worse(Critical)
 	}
 }
 
 // findReadOnlyAttachment reports users of the primary's own device while a remote attachment has the right to write.
-func findReadOnlyAttachment(x *Finder, stopUsers func(host string) string) {
+func findReadOnlyAttachment(x *finder, stopUsers func(host string) string) {
 	primary := x.Designated()
 	if remote.Serving(x.Tree, x.Res).Writer == 0 || schema.OpenCount.Of(x.Res, primary).Get(x.Tree) == 0 ||
 		remote.IsDisklessClient(x.Tree, x.Res, primary) || x.Silent(primary) {
@@ -130,10 +135,10 @@ func findReadOnlyAttachment(x *Finder, stopUsers func(host string) string) {
 	if o, ok := remote.Writer(x.Tree, x.Res); ok {
 		cause = o.Host + " has the right to write"
 	}
-	x.Add("device-read-only", schema.Serving.Of(x.Res, primary).Path, "member", primary, "cause", cause, "command", stopUsers(primary))
+	x.Add(condDeviceReadOnly, schema.Serving.Of(x.Res, primary).Path, "member", primary, "cause", cause, "command", stopUsers(primary))
 }
 
 // IsAboutAttachment reports whether a condition is about remote attachments.
 func IsAboutAttachment(name string) bool {
-	return slices.ContainsFunc(AttachmentConditions, func(row Row) bool { return row.Name == name })
+	return attachmentConditions.has(name)
 }

@@ -9,9 +9,9 @@ import (
 	"mars/internal/format/schema"
 )
 
-// FindingOpeningReport is a device that open-device or a live handover keeps open on a node. admin.OpeningStatus describes the
+// OpeningReport is a device that open-device or a live handover keeps open on a node. admin.OpeningStatus describes the
 // fields.
-type FindingOpeningReport struct {
+type OpeningReport struct {
 	Host      string `json:"host"`
 	Writes    bool   `json:"writes"`
 	Forwarded bool   `json:"forwarded"`
@@ -28,24 +28,24 @@ type FindingOpeningReport struct {
 	Refuses   bool   `json:"refuses"`
 }
 
-// Attachments returns the devices that were closed by force and still have users, and then the remote attachments, the
+// attachments returns the devices that were closed by force and still have users, and then the remote attachments, the
 // oldest first.
-func Attachments(c *View) (list []FindingOpeningReport) {
-	for at := range schema.Opened.Row.In(c.Tree.List(c.Res.Dir())) {
-		state, revoked := schema.Opened.Of(c.Res, at.Host).Get(c.Tree), !schema.OpenOrder.Of(c.Res, at.Host).Exists(c.Tree)
+func attachments(c *Context) (list []OpeningReport) {
+	for at := range schema.Opened.Row.In(c.Tree.List(c.Resource().Dir())) {
+		state, revoked := schema.Opened.Of(c.Resource(), at.Host).Get(c.Tree), !schema.OpenOrder.Of(c.Resource(), at.Host).Exists(c.Tree)
 		if revoked && state.Stale && !c.Silent(at.Host) && trust.StandingOf(c.Tree, at.Host) == trust.Member {
 			list = append(list, attachmentReport(c, remote.Attachment{Host: at.Host, State: state}))
 		}
 	}
-	for _, o := range remote.Attachments(c.Tree, c.Res) {
+	for _, o := range remote.Attachments(c.Tree, c.Resource()) {
 		list = append(list, attachmentReport(c, o))
 	}
 	return list
 }
 
-func attachmentReport(c *View, o remote.Attachment) FindingOpeningReport {
-	s, serving := o.State, remote.Serving(c.Tree, c.Res)
-	r := FindingOpeningReport{Host: o.Host, Writes: s.Writes, Forwarded: cmp.Or(s.Primary, c.Designated()) != o.Host, Migrate: o.Migrate,
+func attachmentReport(c *Context, o remote.Attachment) OpeningReport {
+	s, serving := o.State, remote.Serving(c.Tree, c.Resource())
+	r := OpeningReport{Host: o.Host, Writes: s.Writes, Forwarded: cmp.Or(s.Primary, c.Designated()) != o.Host, Migrate: o.Migrate,
 		Stale: s.Stale, Waits: s.Primary == "" && !s.Stale, Silent: c.Silent(o.Host), OpenCount: s.OpenCount,
 		Device: cmp.Or(s.Device, s.Socket), Problem: s.Problem, ReadOnly: o.ReadOnly, Owner: o.Owner,
 		Stalled: s.Stalled && !s.Stale, Refuses: s.Refuses}
@@ -60,7 +60,7 @@ func attachmentReport(c *View, o remote.Attachment) FindingOpeningReport {
 }
 
 // String returns the report in words.
-func (r FindingOpeningReport) String() string {
+func (r OpeningReport) String() string {
 	text := "open on " + r.Host
 	switch {
 	case r.Silent:

@@ -13,34 +13,41 @@ import (
 	"mars/symlinktree"
 )
 
-// ReplicaConditions is the part of Conditions about unfinished commands that create, join, leave or delete.
-var ReplicaConditions = []Row{
-	{"create-unfinished", FindingWarning, "", "the creation of the resource on {member} has not finished",
-		"the resource has no device. The action completes the creation; marsadm delete-resource {res} cancels it",
-		"marsadm create-resource {res} {disks}", "{member}"},
-	{"join-unfinished", FindingWarning, "", "{member} has not finished joining the resource",
-		"{member} replicates nothing. The action completes the join; marsadm leave-resource {res} cancels it",
-		"marsadm join-resource {res} {disks}", "{member}"},
-	{"leave-unfinished", FindingWarning, "", "{member} has not finished leaving the resource", "{hint}", "{command}", "{on}"},
-	{"delete-unfinished", FindingWarning, "", "the deletion of the resource has not finished", "{hint}", "{command}", "{on}"},
-	{"former-device-open", FindingWarning, "", "a client on {host} has the device of a former replica of {former} open",
-		"nothing replicates its writes, and {host} cannot create or join {former} until the client has closed the device",
-		"umount /dev/mars/{former}", "{host}"},
-}
+// replicaConditions is the part of Conditions about unfinished commands that create, join, leave or delete.
+var replicaConditions table
 
-// FindEndedMemberships reports the open devices of ended memberships.
-func FindEndedMemberships(x *Finder) {
+// The conditions of replicaConditions.
+var (
+	condCreateUnfinished = replicaConditions.add("create-unfinished", Warning, "",
+		"the creation of the resource on {member} has not finished",
+		"the resource has no device. The action completes the creation; marsadm delete-resource {res} cancels it",
+		"marsadm create-resource {res} {disks}", "{member}")
+	condJoinUnfinished = replicaConditions.add("join-unfinished", Warning, "", "{member} has not finished joining the resource",
+		"{member} replicates nothing. The action completes the join; marsadm leave-resource {res} cancels it",
+		"marsadm join-resource {res} {disks}", "{member}")
+	condLeaveUnfinished = replicaConditions.add("leave-unfinished", Warning, "",
+		"{member} has not finished leaving the resource", "{hint}", "{command}", "{on}")
+	condDeleteUnfinished = replicaConditions.add("delete-unfinished", Warning, "",
+		"the deletion of the resource has not finished", "{hint}", "{command}", "{on}")
+	condFormerDeviceOpen = replicaConditions.add("former-device-open", Warning, "",
+		"a client on {host} has the device of a former replica of {former} open",
+		"nothing replicates its writes, and {host} cannot create or join {former} until the client has closed the device",
+		"umount /dev/mars/{former}", "{host}")
+)
+
+// findEndedMemberships reports the open devices of ended memberships.
+func findEndedMemberships(x *finder) {
 	link := schema.FormerDevices.Of(x.Host)
 	for _, res := range link.Get(x.Tree) {
 		if symlinktree.ValidName(res) == nil && x.Alive(x.Host) {
-			x.Add("former-device-open", link.Path, "former", res)
+			x.Add(condFormerDeviceOpen, link.Path, "former", res)
 		}
 	}
 }
 
-// FindUnfinished reports the unfinished commands of the resource. It returns true if one of them explains the whole
+// findUnfinished reports the unfinished commands of the resource. It returns true if one of them explains the whole
 // state of the host, so that other conditions would mislead.
-func FindUnfinished(x *Finder) (explained bool) {
+func findUnfinished(x *finder) (explained bool) {
 	for _, end := range membership.Ends(x.Tree, x.Res) {
 		switch {
 		case end.State == membership.Obsolete:
@@ -59,11 +66,11 @@ func FindUnfinished(x *Finder) (explained bool) {
 			continue
 		}
 		m := schema.MemberID.Of(x.Res, host).Get(x.Tree)
-		name := "join-unfinished"
+		condition := condJoinUnfinished
 		if m.Command == schema.CreateCommand {
-			name = "create-unfinished"
+			condition = condCreateUnfinished
 		}
-		f := x.Add(name, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", diskWords(x, m.Args))
+		f := x.Add(condition, schema.MemberID.Of(x.Res, host).Path, "member", host, "disks", diskWords(x, m.Args))
 		creates := m.Command == schema.CreateCommand
 		if creates && membership.Overtaken(x.Tree, x.Res, host) {
 			creates = false
@@ -79,13 +86,13 @@ func FindUnfinished(x *Finder) (explained bool) {
 }
 
 // lacksSource reports whether the join of host has to start over, and no member is designated as primary.
-func lacksSource(x *Finder, host string) bool {
+func lacksSource(x *finder, host string) bool {
 	opens := schema.Replay.Of(x.Res, host).Exists(x.Tree) && schema.Attach.Of(x.Res, host).Get(x.Tree)
 	return !opens && schema.Primary.Of(x.Res).Is(x.Tree, symlinktree.NoHost)
 }
 
 // diskWords returns the arguments of an unfinished command for the volumes that the resource has now.
-func diskWords(x *Finder, args []string) string {
+func diskWords(x *finder, args []string) string {
 	words := lists.Filter(args, func(arg string) bool { return strings.HasPrefix(arg, "/") || !strings.Contains(arg, "=") })
 	text := cmp.Or(input.ShellWords(words...), "DISK")
 	for _, v := range schema.Layout.Of(x.Res).Get(x.Tree).Volumes() {
@@ -99,7 +106,7 @@ func diskWords(x *Finder, args []string) string {
 }
 
 // findDeletion advises the command that loses nothing.
-func findDeletion(x *Finder, end membership.End) {
+func findDeletion(x *finder, end membership.End) {
 	res := string(x.Res)
 	hint := "it cannot be cancelled any more. marsd on " + end.Node + " completes it, and so does the action"
 	command := "delete-resource"
@@ -111,10 +118,10 @@ func findDeletion(x *Finder, end membership.End) {
 	} else if end.State == membership.Announced {
 		hint = "the action completes the deletion"
 	}
-	x.Add("delete-unfinished", end.Link.Path, "hint", hint, "command", "marsadm "+command+" "+res, "on", on, "member", end.Node)
+	x.Add(condDeleteUnfinished, end.Link.Path, "hint", hint, "command", "marsadm "+command+" "+res, "on", on, "member", end.Node)
 }
 
-func findLeave(x *Finder, end membership.End) {
+func findLeave(x *finder, end membership.End) {
 	hint, command := "it is no longer a member. The action deletes its remaining links and logs", "marsadm leave-resource "+string(x.Res)
 	if end.State == membership.Announced && schema.Disk.Of(x.Res, end.Host).Exists(x.Tree) {
 		hint, command = "it is still a member. The action cancels the removal; repeat leave-resource to complete it", "marsadm up "+string(x.Res)
@@ -122,5 +129,5 @@ func findLeave(x *Finder, end membership.End) {
 	if end.Node != end.Host {
 		command += " --host=" + input.ShellWord(end.Host)
 	}
-	x.Add("leave-unfinished", end.Link.Path, "hint", hint, "command", command, "on", end.Node, "member", end.Host)
+	x.Add(condLeaveUnfinished, end.Link.Path, "hint", hint, "command", command, "on", end.Node, "member", end.Host)
 }

@@ -224,14 +224,14 @@ func (c *Context) Report(host string) *Report {
 		r.Log.LocalBytes, r.Log.FreeableSize = c.LogBytes(false), c.LogBytes(true)
 	}
 	r.addSplit(c)
-	r.Forecasts = Forecasts(c.view(), r.Members)
-	r.Lost = BadBlocks(c.view(), r.Members)
-	r.AutoFailover = AutoFailover(c.view(), r.Members)
-	r.Service = Service(c.view(), r.Members)
+	r.Forecasts = forecasts(c, r.Members)
+	r.Lost = badBlocks(c, r.Members)
+	r.AutoFailover = autoFailover(c, r.Members)
+	r.Service = Service(c, r.Members)
 	r.Drills = c.drills(r.Members)
 	r.HealthCheck = c.healthCheck(r.Members)
-	r.KeptStates = PreResyncSnapshots(c.view(), r.Members)
-	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), Drills(c.view(), r.Members)
+	r.KeptStates = preResyncSnapshots(c, r.Members)
+	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), drills(c, r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,
@@ -262,7 +262,7 @@ func (r *Report) addVolumes(c *Context) {
 }
 
 // brokenLinks lists the links with invalid values in directories.
-func brokenLinks(t Tree, dirs ...string) []BrokenReport {
+func brokenLinks(t symlinktree.Reader, dirs ...string) []BrokenReport {
 	out := []BrokenReport{}
 	for _, dir := range dirs {
 		for _, e := range t.List(dir) {
@@ -311,7 +311,7 @@ func (r *Report) addIO(c *Context, host string) {
 
 // addAttachments adds the remote attachments. The device of a diskless client that is not primary is in no other links.
 func (r *Report) addAttachments(c *Context) {
-	r.Openings = Attachments(c.view())
+	r.Openings = attachments(c)
 	s := schema.Opened.Of(c.Resource(), r.Host).Get(c.Tree)
 	if s.Socket == "" || r.Device.Present {
 		return
@@ -421,14 +421,14 @@ func (c *Context) NodeReport() *NodeReport {
 		}
 	}
 	if schema.Voters.Exists(c.Tree) {
-		r.Voters = Voters(c.view())
+		r.Voters = voters(c)
 	}
 	sent := schema.Sent.Of(c.Host).Get(c.Tree)
 	r.SentBytes, r.LineBytes = sent.Content, sent.Line
 	r.Saturated = c.saturations(r.Hosts)
 	r.NewsAge = c.Contact(c.Host).seconds()
 	r.UsedInodes = c.usedInodes()
-	r.Pools = Pools(c.view(), c.Host)
+	r.Pools = pools(c, c.Host)
 	if c.Host == c.Node && c.FreeSpace != nil {
 		if free, total, err := c.FreeSpace(); err == nil {
 			r.RestSpace = &free
@@ -443,7 +443,7 @@ func (c *Context) NodeReport() *NodeReport {
 }
 
 // optional returns the number in a link, multiplied by its unit; nil if the link is missing.
-func optional(t Tree, link *schema.Link[int64], unit int64) *int64 {
+func optional(t symlinktree.Reader, link *schema.Link[int64], unit int64) *int64 {
 	if !link.Exists(t) {
 		return nil
 	}

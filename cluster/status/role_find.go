@@ -13,9 +13,9 @@ import (
 	"mars/internal/format/wording"
 )
 
-// RoleFinder has the parts of a Report from which the conditions of the primary role follow.
-type RoleFinder struct {
-	*Finder
+// roleFinder has the parts of a Report from which the conditions of the primary role follow.
+type roleFinder struct {
+	*finder
 	Role              string
 	Primaries         []string // the actual ones
 	SyncRest, LogRest int64    // bytes that the host still has to copy, and to replay
@@ -26,7 +26,7 @@ type RoleFinder struct {
 }
 
 // opens returns the number of users that keep a host primary. Those of a remote attachment do not.
-func (x *RoleFinder) opens(host string) int64 {
+func (x *roleFinder) opens(host string) int64 {
 	if remote.IsDisklessClient(x.Tree, x.Res, host) {
 		return 0
 	}
@@ -34,7 +34,7 @@ func (x *RoleFinder) opens(host string) int64 {
 }
 
 // Find reports a designated primary that is not primary yet, and a primary that is not designated.
-func (x *RoleFinder) Find() {
+func (x *roleFinder) Find() {
 	switch x.Role {
 	case "ForcedPrimary":
 		for _, other := range x.Primaries {
@@ -59,7 +59,7 @@ func (x *RoleFinder) Find() {
 }
 
 // isOutranked reports whether a healthy copy on another member is a better primary than the host of the report.
-func (x *RoleFinder) isOutranked() bool {
+func (x *roleFinder) isOutranked() bool {
 	other := x.HealthyCopy(x.Host)
 	own := x.Member(x.Host).Ignoring(member.Unreachable)
 	return other != "" && member.Compare(member.Primary, x.Member(other), own) < 0
@@ -67,19 +67,19 @@ func (x *RoleFinder) isOutranked() bool {
 
 // noPrimary reports that no host is designated. It names another member if this one cannot become primary, or has a
 // graver defect.
-func (x *RoleFinder) noPrimary() {
+func (x *roleFinder) noPrimary() {
 	host := x.Host
 	if x.Member(host).HasAny(member.Inconsistent, member.LacksVolumes, member.BackupNode) || x.isOutranked() {
-		if last := schema.LastPrimary.Of(x.Res).Get(x.Tree); x.SplitBrain() && slices.Contains(x.Members, last) {
+		if last := schema.LastPrimary.Of(x.Res).Get(x.Tree); x.Split().Found && slices.Contains(x.Members, last) {
 			host = last // it can go on with its own branch
 		}
 		host = cmp.Or(x.HealthyCopy(x.Host), host)
 	}
-	x.Add("no-primary", schema.Primary.Of(x.Res).Path, "host", host)
+	x.Add(condNoPrimary, schema.Primary.Of(x.Res).Path, "host", host)
 }
 
 // remainsPrimary reports that another host, or none, is designated now.
-func (x *RoleFinder) remainsPrimary() {
+func (x *roleFinder) remainsPrimary() {
 	designated := x.Designated()
 	switch {
 	case slices.Contains(x.Primaries, designated):
@@ -87,21 +87,21 @@ func (x *RoleFinder) remainsPrimary() {
 			x.severalPrimaries(x.Host)
 		}
 	case x.opens(x.Host) == 0 && designated != "":
-		x.Add("primary-retires", schema.IsPrimary.Of(x.Res, x.Host).Path, "host", designated, "other", x.Host)
+		x.Add(condPrimaryRetires, schema.IsPrimary.Of(x.Res, x.Host).Path, "host", designated, "other", x.Host)
 	case x.opens(x.Host) == 0:
 		x.noPrimary()
 	default:
-		x.Add("remains-primary", schema.OpenCount.Of(x.Res, x.Host).Path, "opens", fmt.Sprint(x.opens(x.Host)),
+		x.Add(condRemainsPrimary, schema.OpenCount.Of(x.Res, x.Host).Path, "opens", fmt.Sprint(x.opens(x.Host)),
 			"command", x.CloseCommand(x.Host))
 	}
 }
 
 // lastPrimaryInUse reports that no host is designated, and that none can become primary until the device of the last
 // primary is closed.
-func (x *RoleFinder) lastPrimaryInUse() bool {
+func (x *roleFinder) lastPrimaryInUse() bool {
 	for _, other := range x.Primaries {
 		if x.opens(other) > 0 && x.Alive(other) {
-			x.Add("remains-primary", schema.OpenCount.Of(x.Res, other).Path, "host", other, "member", other,
+			x.Add(condRemainsPrimary, schema.OpenCount.Of(x.Res, other).Path, "host", other, "member", other,
 				"opens", fmt.Sprint(x.opens(other)), "command", x.CloseCommand(other))
 			return true
 		}
@@ -110,24 +110,24 @@ func (x *RoleFinder) lastPrimaryInUse() bool {
 }
 
 // NotYetPrimary reports why the designated host is not primary yet. The old primary has to end first.
-func (x *RoleFinder) NotYetPrimary() {
+func (x *roleFinder) NotYetPrimary() {
 	for _, other := range x.Primaries {
 		if other == x.Host {
 			continue
 		}
 		if x.opens(other) != 0 {
-			x.Add("primary-in-use", schema.OpenCount.Of(x.Res, other).Path, "other", other, "command", x.CloseCommand(other))
+			x.Add(condPrimaryInUse, schema.OpenCount.Of(x.Res, other).Path, "other", other, "command", x.CloseCommand(other))
 			return
 		}
-		x.Add("primary-retires", schema.IsPrimary.Of(x.Res, other).Path, "other", other)
+		x.Add(condPrimaryRetires, schema.IsPrimary.Of(x.Res, other).Path, "other", other)
 		return
 	}
 	if why := x.Message(message.KeyPrimary).Reason; why.Code == message.AwaitsContact {
-		x.Add("primary-awaits-contact", x.Source().Link(message.KeyPrimary), "members", why.Arg(message.Members))
+		x.Add(condPrimaryAwaitsContact, x.Source().Link(message.KeyPrimary), "members", why.Arg(message.Members))
 		x.Explained = true
 		return
 	}
-	if FindPartialPrimary(x.Finder) {
+	if findPartialPrimary(x.finder) {
 		x.Explained = true
 		return
 	}
@@ -140,20 +140,20 @@ func (x *RoleFinder) NotYetPrimary() {
 				" accepts this one without the missing blocks. The action shows the state of each copy"
 			command, at = "marsadm view "+string(x.Res), x.Host
 		}
-		x.Add("primary-syncing", schema.SyncStatus.Of(x.Res, x.Host).Path, "left", wording.Bytes(x.SyncRest),
+		x.Add(condPrimarySyncing, schema.SyncStatus.Of(x.Res, x.Host).Path, "left", wording.Bytes(x.SyncRest),
 			"hint", hint, "command", command, "at", at)
 		x.Explained = true
 		return
 	}
-	reason := Quote(x.Message(message.KeyPrimary))
+	reason := quote(x.Message(message.KeyPrimary))
 	if x.LogRest > 0 {
 		reason = ": it replays " + wording.Bytes(x.LogRest) + " of log"
 	}
-	x.Add("primary-recovering", schema.IsPrimary.Of(x.Res, x.Host).Path, "reason", reason)
+	x.Add(condPrimaryRecovering, schema.IsPrimary.Of(x.Res, x.Host).Path, "reason", reason)
 }
 
-// FindNoSuchPrimary reports that the designated primary is no member.
-func FindNoSuchPrimary(x *Finder) bool {
+// findNoSuchPrimary reports that the designated primary is no member.
+func findNoSuchPrimary(x *finder) bool {
 	members := trust.FullMembers(x.Tree, x.Res)
 	if x.Designated() == "" || slices.Contains(members, x.Designated()) {
 		return false
@@ -162,27 +162,27 @@ func FindNoSuchPrimary(x *Finder) bool {
 	if !slices.Contains(members, last) {
 		last = x.OrderingHost(x.Host, members)
 	}
-	x.Add("no-such-primary", schema.Primary.Of(x.Res).Path, "members", wording.List(members), "last", last)
+	x.Add(condNoSuchPrimary, schema.Primary.Of(x.Res).Path, "members", wording.List(members), "last", last)
 	return true
 }
 
 // severalPrimaries reports that other is primary beside the designated one.
-func (x *RoleFinder) severalPrimaries(other string) {
+func (x *roleFinder) severalPrimaries(other string) {
 	command := "marsadm wait-resource " + string(x.Res) + " is-primary-off"
 	if x.opens(other) != 0 {
 		command = x.CloseCommand(other)
 	}
-	x.Add("several-primaries", schema.Primary.Of(x.Res).Path, "primaries", wording.List(x.Primaries), "other", other, "command", command)
+	x.Add(condSeveralPrimaries, schema.Primary.Of(x.Res).Path, "primaries", wording.List(x.Primaries), "other", other, "command", command)
 }
 
-// FindRefusedClients reports the former clients that the device of the host refuses.
-func FindRefusedClients(x *Finder) {
+// findRefusedClients reports the former clients that the device of the host refuses.
+func findRefusedClients(x *finder) {
 	refused := schema.RefusedClients.Of(x.Res, x.Host)
 	if names, ok := refused.Lookup(x.Tree); ok {
-		x.Add("clients-refused", refused.Path, "clients", names)
+		x.Add(condClientsRefused, refused.Path, "clients", names)
 	}
 	insisting := schema.ClientsToRestart.Of(x.Res, x.Host)
 	if names, ok := insisting.Lookup(x.Tree); ok {
-		x.Add("clients-need-restart", insisting.Path, "clients", names)
+		x.Add(condClientsNeedRestart, insisting.Path, "clients", names)
 	}
 }

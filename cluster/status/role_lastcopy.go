@@ -1,23 +1,17 @@
 package status
 
 import (
-	"slices"
-
 	"mars/cluster/model/member"
 	"mars/internal/format/wording"
 )
 
-// lastCopyConditions say that the primary cannot serve, and that no other member has a healthy copy.
-var lastCopyConditions = []string{"primary-replaced-alone", "primary-without-disk-alone",
-	"disk-failed-last", "disk-exchanged-last", "log-refused-last"}
-
-// OfferDegradedCopy adds to the advice for a primary p without a healthy replica that a member could still continue,
+// offerDegradedCopy adds to the advice for a primary p without a healthy replica that a member could still continue,
 // and at which price. successor chooses that member; "" if there is none.
-func OfferDegradedCopy(x *Finder, p string, successor func(lost string, excused ...member.Defect) string) {
+func offerDegradedCopy(x *finder, p string, successor func(lost string, excused ...member.Defect) string) {
 	for i := range x.Findings {
 		f := &x.Findings[i]
-		aboutOtherDisk := f.Name == "disk-failed-last" && x.Host != p && f.About != p
-		if !slices.Contains(lastCopyConditions, f.Name) || aboutOtherDisk {
+		aboutOtherDisk := f.Is(condDiskFailedLast) && x.Host != p && f.About != p
+		if !f.in(lastCopy) || aboutOtherDisk {
 			continue
 		}
 		if taker := successor(p); taker != "" {
@@ -27,11 +21,11 @@ func OfferDegradedCopy(x *Finder, p string, successor func(lost string, excused 
 }
 
 // offerOf returns the sentences that offer the copy of a member; "" if a failover to it would be refused.
-func offerOf(x *Finder, taker string) string {
+func offerOf(x *finder, taker string) string {
 	state := x.Member(taker)
 	howTo := ". To continue with that copy instead, run on " + taker + ": "
 	if lacks := x.Lacking(taker); lacks != nil {
-		return ". " + taker + " has a consistent copy without " + wording.Volumes(lacks) + howTo + ForcedFailoverOf(string(x.Res))
+		return ". " + taker + " has a consistent copy without " + wording.Volumes(lacks) + howTo + forcedFailoverOf(string(x.Res))
 	}
 	_, refused := state.Gravest(member.Primary, member.NeedsDecision)
 	why := state.Why(member.Copy, member.Forbids)

@@ -12,8 +12,8 @@ import (
 	"mars/internal/format/wording"
 )
 
-// FindingKeptStateReport describes the pre-resync snapshot of a member, which allows a failover during its resync.
-type FindingKeptStateReport struct {
+// KeptStateReport describes the pre-resync snapshot of a member, which allows a failover during its resync.
+type KeptStateReport struct {
 	Host      string  `json:"host"`
 	State     string  `json:"state"` // kept, restoring or lost
 	Position  string  `json:"position"`
@@ -23,15 +23,15 @@ type FindingKeptStateReport struct {
 	Problem   string  `json:"problem"`         // why it is lost, or why its last restore has failed
 }
 
-// PreResyncSnapshots returns the states of those members that are not consistent now, and were before their sync.
-func PreResyncSnapshots(c *View, members []string) (list []FindingKeptStateReport) {
+// preResyncSnapshots returns the states of those members that are not consistent now, and were before their sync.
+func preResyncSnapshots(c *Context, members []string) (list []KeptStateReport) {
 	for _, host := range members {
-		link := schema.KeptState.Of(c.Res, host)
+		link := schema.KeptState.Of(c.Resource(), host)
 		v := link.Get(c.Tree)
 		if v.Phase == "" || v.Phase == schema.StateRestored || c.Synced(host) || c.Unconfirmed(host) {
 			continue
 		}
-		r := FindingKeptStateReport{Host: host, State: string(v.Phase), Position: v.At, Age: *wording.Seconds(c.Since(v.Time, link.Path)),
+		r := KeptStateReport{Host: host, State: string(v.Phase), Position: v.At, Age: *wording.Seconds(c.Since(v.Time, link.Path)),
 			Wrong: v.Wrong, Problem: v.Why}
 		if v.Phase == schema.StateKept {
 			r.UsedBytes = v.Bytes
@@ -41,11 +41,8 @@ func PreResyncSnapshots(c *View, members []string) (list []FindingKeptStateRepor
 	return list
 }
 
-// withoutSuccessor are the conditions of a resource whose primary is lost while no other member is consistent.
-var withoutSuccessor = []string{"primary-silent-last", "primary-without-disk-alone"}
-
 // usableMember returns the best reachable member that is consistent and may serve; "" if there is none.
-func usableMember(x *Finder) string {
+func usableMember(x *finder) string {
 	var list []member.Candidate
 	for _, host := range x.Members {
 		if s := x.Member(host); s.Synced() && !s.Has(member.Protected) {
@@ -57,29 +54,29 @@ func usableMember(x *Finder) string {
 }
 
 // lacksSuccessor reports whether the primary is lost, and no reachable member can be promoted.
-func lacksSuccessor(x *Finder) bool {
+func lacksSuccessor(x *finder) bool {
 	return usableMember(x) == "" ||
-		slices.ContainsFunc(x.Findings, func(f FindingFinding) bool { return slices.Contains(withoutSuccessor, f.Name) })
+		slices.ContainsFunc(x.Findings, func(f Finding) bool { return f.in(withoutSuccessor) })
 }
 
 // qualifySyncFindings corrects the effect of the resync of a member that has a pre-resync snapshot.
-func qualifySyncFindings(x *Finder, member, primary string) {
+func qualifySyncFindings(x *finder, member, primary string) {
 	effect := member + " can be promoted only with its pre-resync snapshot"
 	if x.Silent(primary) && !lacksSuccessor(x) {
 		effect = "if " + primary + " stays down, run marsadm failover on " + usableMember(x) + ", which is consistent. " + effect
 	}
 	for i := range x.Findings {
 		f := &x.Findings[i]
-		isOfSync := strings.Contains(f.Name, "sync") || f.Name == "not-consistent"
+		isOfSync := strings.Contains(f.Name, "sync") || f.Is(CondNotConsistent)
 		if f.About == member && isOfSync {
 			f.Effect = strings.Replace(f.Effect, member+" cannot be promoted", effect, 1)
 		}
 	}
 }
 
-// FindPreResyncSnapshots reports the pre-resync snapshots of the members that are reachable. It follows the findings
+// findPreResyncSnapshots reports the pre-resync snapshots of the members that are reachable. It follows the findings
 // about the primary.
-func FindPreResyncSnapshots(x *Finder, states []FindingKeptStateReport) {
+func findPreResyncSnapshots(x *finder, states []KeptStateReport) {
 	if len(states) == 0 {
 		return
 	}
@@ -92,28 +89,28 @@ func FindPreResyncSnapshots(x *Finder, states []FindingKeptStateReport) {
 	primary := cmp.Or(schema.Primary.Of(x.Res).Get(x.Tree), schema.LastPrimary.Of(x.Res).Get(x.Tree))
 	best := BestPreResync(x.Tree, x.Res, history.Read(x.Tree, x.Res), primary, able)
 	for _, s := range states {
-		name := "state-kept"
+		condition := condStateKept
 		switch {
 		case x.Silent(s.Host) || trust.IsBackup(x.Tree, s.Host):
 			continue
 		case s.State == string(schema.StateLost):
-			name = "kept-state-lost"
+			condition = condKeptStateLost
 		case s.State == string(schema.StateRestoring):
-			name = "kept-state-restoring"
+			condition = CondKeptStateRestoring
 		case !mayServe(x.Tree, x.Res, s.Host):
 			continue
 		case s.Problem != "":
-			name = "kept-state-failed"
+			condition = CondKeptStateFailed
 		case s.Host == best && lacksSuccessor(x):
-			name = "kept-state-only"
+			condition = condKeptStateOnly
 		}
-		if name != "kept-state-lost" {
+		if condition != condKeptStateLost {
 			qualifySyncFindings(x, s.Host, primary)
 		}
-		x.Add(name, schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host, "age", wording.SpanText(s.Age),
+		x.Add(condition, schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host, "age", wording.SpanText(s.Age),
 			"size", wording.Bytes(s.UsedBytes), "cause", s.Problem)
-		if s.Wrong && name != "kept-state-lost" {
-			x.Add("kept-state-wrong", schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host)
+		if s.Wrong && condition != condKeptStateLost {
+			x.Add(condKeptStateWrong, schema.KeptState.Of(x.Res, s.Host).Path, "member", s.Host)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func OnBranch(h *history.History, primary string, at logfile.Position) bool {
 
 // BestPreResync returns the member with the best pre-resync snapshot, and the first of equal ones; "" if none can
 // restore its state.
-func BestPreResync(t symlinktree.ReadonlyTree, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
+func BestPreResync(t symlinktree.Reader, r symlinktree.Resource, h *history.History, primary string, members []string) (host string) {
 	var best preResyncRank
 	for _, m := range members {
 		v := schema.KeptState.Of(r, m).Get(t)
@@ -62,6 +62,6 @@ func (a preResyncRank) beats(b preResyncRank) bool {
 }
 
 // mayServe reports whether marsd would make a member primary, once it is consistent.
-func mayServe(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) bool {
+func mayServe(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return !member.Read(t, r, host).HasAny(member.BackupNode, member.Protected)
 }

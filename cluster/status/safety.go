@@ -145,7 +145,7 @@ func copiesFact(copies *CopiesReport, wanted int) Fact {
 	if len(copies.Replicas) == 0 {
 		return fact(FactRisk, "none", "no member has a copy that can be primary")
 	}
-	states := lists.Map(copies.Replicas, func(x CopyReport) string { return x.Host + ": " + CopyStateText(pool.CopyState(x.State)) })
+	states := lists.Map(copies.Replicas, func(x CopyReport) string { return x.Host + ": " + copyStateText(pool.CopyState(x.State)) })
 	f := fact(FactGood, fmt.Sprintf("%d of %d", copies.Sound, wanted), strings.Join(states, ", "))
 	if copies.Sound < wanted {
 		f.State = FactRisk

@@ -160,7 +160,7 @@ func (c safetyCheck) lossAt(s standby, primary string) Fact {
 	f := Fact{FactGood, "none known", s.host + " has all writes of " + primary + " that are known here; newer ones may be in transit",
 		new(0.0)}
 	if s.lacks > 0 {
-		f = fact(FactGood, SizeText(s.lacks), "the best copy, on "+s.host+", lacks "+SizeText(s.lacks)+" of the log of "+primary)
+		f = fact(FactGood, wording.SizeText(s.lacks), "the best copy, on "+s.host+", lacks "+wording.SizeText(s.lacks)+" of the log of "+primary)
 		limits := c.ResourceLimits()
 		level := limits.Rest.Rising(float64(s.lacks))
 		if age, known := c.WriteAge(s.end); known {
@@ -183,9 +183,9 @@ func (c safetyCheck) lossAt(s standby, primary string) Fact {
 // LossText describes a loss of some bytes. seconds is the duration in which they were written; nil if that is unknown.
 func LossText(bytes int64, seconds *float64) string {
 	if seconds == nil {
-		return SizeText(bytes)
+		return wording.SizeText(bytes)
 	}
-	return lossSpan(*seconds) + ", " + SizeText(bytes)
+	return lossSpan(*seconds) + ", " + wording.SizeText(bytes)
 }
 
 func lossSpan(seconds float64) string { return wording.RoughSpan(max(1, math.Ceil(seconds))) }

@@ -82,7 +82,7 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 			f = Fact{FactGood, wording.RoughSpan(*age) + " old", "the newest recovery point is in " + a.Target + ", stored by " + a.Host, age}
 		}
 	}
-	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !IsRetired(a, r.Archives) }
+	unsound := func(a ArchiveReport) bool { return a.Problem != "" && !isRetired(a, r.Archives) }
 	if slices.ContainsFunc(problems, aboutArchive) || slices.ContainsFunc(r.Archives, unsound) {
 		f.State = FactRisk
 	}
@@ -90,5 +90,5 @@ func archiveFact(r ResourceSummary, problems []Finding) Fact {
 }
 
 func aboutArchive(f Finding) bool {
-	return strings.HasPrefix(f.Name, "archive-") || f.Name == "backup-damaged" || f.Name == "backup-old"
+	return strings.HasPrefix(f.Name, "archive-") || f.Is(condBackupDamaged, condBackupOld)
 }

@@ -51,7 +51,7 @@ func (c *Context) DataAtRisk() DataAtRisk {
 	}
 	risk.Known = true
 	risk.Stranded = l.bytes == nil
-	takeover := AutoFailover(c.view(), members)
+	takeover := autoFailover(c, members)
 	cannotFailOver := takeover != nil && failover.IsAutomatic(c.Tree, c.Resource()) && len(takeover.Standbys) == 0
 	risk.NoStandby = risk.Stranded || cannotFailOver
 	if !onlyUnflushed && !risk.NoCopy {

@@ -8,10 +8,14 @@ import (
 )
 
 // saturationConditions is the part of Conditions about a network that limits replication.
-var saturationConditions = []Row{
-	{"network-saturated", Info, "", "the network from {host} to {member} is the limit: it carries {bandwidth}, and loses {loss} of the packets",
-		"logs and resyncs to {member} cannot go faster, and other traffic competes with them", "", ""},
-}
+var saturationConditions table
+
+// The conditions of saturationConditions.
+var (
+	condNetworkSaturated = saturationConditions.add("network-saturated", Info, "",
+		"the network from {host} to {member} is the limit: it carries {bandwidth}, and loses {loss} of the packets",
+		"logs and resyncs to {member} cannot go faster, and other traffic competes with them", "", "")
+)
 
 // SaturationReport describes the network to a peer while it limits what a node sends.
 type SaturationReport struct {
@@ -22,7 +26,7 @@ type SaturationReport struct {
 
 // saturations returns the peers to which the network limits the traffic of the host.
 func (c *Context) saturations(peers []string) (list []SaturationReport) {
-	if c.view().Silent(c.Host) {
+	if c.Silent(c.Host) {
 		return nil
 	}
 	for _, peer := range peers {
@@ -34,9 +38,9 @@ func (c *Context) saturations(peers []string) (list []SaturationReport) {
 }
 
 // findSaturations notes each network that limits the traffic of the host.
-func findSaturations(x *Finder, list []SaturationReport) {
+func findSaturations(x *finder, list []SaturationReport) {
 	for _, s := range list {
-		x.Add("network-saturated", schema.Saturated.Of(x.Host, s.Peer).Path, "member", s.Peer,
+		x.Add(condNetworkSaturated, schema.Saturated.Of(x.Host, s.Peer).Path, "member", s.Peer,
 			"bandwidth", wording.SizeText(s.Bandwidth)+"/s", "loss", fmt.Sprintf("%.1f %%", 100*s.Loss))
 	}
 }

@@ -6,11 +6,11 @@ import (
 	"mars/internal/format/schema"
 )
 
-// WhyUnchecked returns the members that cannot run the health check, with their reasons; nil if there is none.
-func WhyUnchecked(v *View, members []string) (reasons map[string]string) {
+// whyUnchecked returns the members that cannot run the health check, with their reasons; nil if there is none.
+func whyUnchecked(c *Context, members []string) (reasons map[string]string) {
 	for _, m := range members {
-		why := service.WhyUnchecked(v.Tree, v.Res, m)
-		if why == "" || trust.IsBackup(v.Tree, m) || v.Silent(m) {
+		why := service.WhyUnchecked(c.Tree, c.Resource(), m)
+		if why == "" || trust.IsBackup(c.Tree, m) || c.Silent(m) {
 			continue
 		}
 		if reasons == nil {
@@ -22,11 +22,11 @@ func WhyUnchecked(v *View, members []string) (reasons map[string]string) {
 }
 
 // findMissingChecks leaves out a member that cannot run the service at all.
-func findMissingChecks(x *Finder, r *FindingServiceReport, check string) {
-	unchecked := WhyUnchecked(x.View, x.Members)
+func findMissingChecks(x *finder, r *ServiceReport, check string) {
+	unchecked := whyUnchecked(x.Context, x.Members)
 	for _, m := range x.Members {
 		if why := unchecked[m]; why != "" && r.Unfit[m] == "" {
-			x.Add("service-check-missing", schema.Service.Of(x.Res, m).Path, "member", m, "name", check, "cause", why)
+			x.Add(condServiceCheckMissing, schema.Service.Of(x.Res, m).Path, "member", m, "name", check, "cause", why)
 		}
 	}
 }

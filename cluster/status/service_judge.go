@@ -16,20 +16,20 @@ import (
 )
 
 // service judges a key of the service, for all volumes. The members report on these keys together.
-func (j Judge) service(k *desired.Key) setting.Judgment {
+func (j judge) service(k *desired.Key) setting.Judgment {
 	if j.Service == nil || !hasServiceKey(service.Declared(j.Tree, j.Res), k) {
 		return met
 	}
 	if !service.Wanted(j.Tree, j.Res).Exists() {
 		return setting.Blocked("the setting has no effect while the resource has units from templates")
 	}
-	if f := j.found("service-dormant"); f != nil {
+	if f := j.found(condServiceDormant); f != nil {
 		return setting.Blocked(f.Problem + ", so " + f.Effect)
 	}
-	if f := j.found("service-held-archive", "service-held-restored"); f != nil {
+	if f := j.found(condServiceHeldArchive, condServiceHeldRestored); f != nil {
 		return setting.Blocked(f.Problem)
 	}
-	if f := j.found("service-unfit", "service-cannot-restart"); f != nil {
+	if f := j.found(condServiceUnfit, condServiceCannotRestart); f != nil {
 		return setting.Blocked(cmp.Or(j.serviceObstacles(), f.Problem))
 	}
 	switch r := j.Service; {
@@ -42,11 +42,11 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 	case !r.Runs():
 		return setting.Failing(r.String())
 	}
-	if unchecked := uncheckedMembers(j.Finder); len(unchecked) > 0 {
+	if unchecked := uncheckedMembers(j.finder); len(unchecked) > 0 {
 		return setting.Pending(unchecked[0] + " has not checked whether it could run the service")
 	}
 	if k == desired.HealthCheck {
-		return j.unless("service-check-missing")
+		return j.unless(condServiceCheckMissing)
 	}
 	if k == desired.Filesystem {
 		return j.filesystems()
@@ -55,9 +55,9 @@ func (j Judge) service(k *desired.Key) setting.Judgment {
 }
 
 // filesystems judges whether the file systems of a running service have the sizes of their volumes.
-func (j Judge) filesystems() setting.Judgment {
+func (j judge) filesystems() setting.Judgment {
 	primary := j.Service.Host
-	if verdict := j.unless("service-filesystem"); verdict != met || !service.AwaitsGrowth(j.Tree, j.Res, primary) {
+	if verdict := j.unless(condServiceFilesystem); verdict != met || !service.AwaitsGrowth(j.Tree, j.Res, primary) {
 		return verdict
 	}
 	// An old ublk driver cannot resize its device, and marsd says so in this message.
@@ -68,7 +68,7 @@ func (j Judge) filesystems() setting.Judgment {
 }
 
 // serviceObstacles names the failure of the primary and all unfit members, with each cause once.
-func (j Judge) serviceObstacles() string {
+func (j judge) serviceObstacles() string {
 	r := j.Service
 	var parts []string
 	if r.is(schema.ServiceFailed) && (r.Unfit[r.Host] == "" || r.Unfit[r.Host] != r.Cause) {
@@ -76,13 +76,13 @@ func (j Judge) serviceObstacles() string {
 	}
 	for _, cause := range slices.Compact(slices.Sorted(maps.Values(r.Unfit))) {
 		members := strings.Join(lists.Filter(j.Members, func(m string) bool { return r.Unfit[m] == cause }), ", ")
-		parts = append(parts, members+" cannot run the service with these settings: "+cause+allowanceAdvice(j.Finder, members, cause))
+		parts = append(parts, members+" cannot run the service with these settings: "+cause+allowanceAdvice(j.finder, members, cause))
 	}
 	return strings.Join(parts, "; ")
 }
 
 // uncheckedMembers returns the running members that have yet to report on the present keys.
-func uncheckedMembers(x *Finder) []string {
+func uncheckedMembers(x *finder) []string {
 	if !service.Follows(x.Tree, x.Res) {
 		return nil
 	}

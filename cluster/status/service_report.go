@@ -8,8 +8,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// FindingServiceReport tells where the application of a resource runs, and which members could not run it.
-type FindingServiceReport struct {
+// ServiceReport tells where the application of a resource runs, and which members could not run it.
+type ServiceReport struct {
 	Host    string            `json:"host"`    // the designated primary; empty if there is none
 	State   string            `json:"state"`   // running, unhealthy, starting, stopping, stopped, failed, stuck, held, dormant or unknown
 	Cause   string            `json:"cause"`   // of the state; can be empty
@@ -19,7 +19,7 @@ type FindingServiceReport struct {
 	Unfit   map[string]string `json:"unfit"`   // why each of these members could not run it
 }
 
-// The states that a FindingServiceReport has beside those of schema.ServiceState.
+// The states that a ServiceReport has beside those of schema.ServiceState.
 const (
 	serviceUnhealthy schema.ServiceState = "unhealthy" // all parts are up, but one fails its health test
 	serviceHeld      schema.ServiceState = "held"
@@ -28,13 +28,13 @@ const (
 )
 
 // Service returns nil for a resource that has neither keys nor templates.
-func Service(v *View, members []string) *FindingServiceReport {
-	spec := service.Wanted(v.Tree, v.Res)
-	template := schema.StartUnit.Of(v.Res).Get(v.Tree)
+func Service(c *Context, members []string) *ServiceReport {
+	spec := service.Wanted(c.Tree, c.Resource())
+	template := schema.StartUnit.Of(c.Resource()).Get(c.Tree)
 	if !spec.Exists() && template == "" {
 		return nil
 	}
-	r := &FindingServiceReport{Host: v.Designated(), Mounts: []string{}, Units: append([]string{}, spec.Units...), Unfit: map[string]string{}}
+	r := &ServiceReport{Host: c.Designated(), Mounts: []string{}, Units: append([]string{}, spec.Units...), Unfit: map[string]string{}}
 	if !spec.Exists() {
 		r.Units = []string{template}
 	}
@@ -43,39 +43,39 @@ func Service(v *View, members []string) *FindingServiceReport {
 			r.Mounts = append(r.Mounts, volume.Path)
 		}
 	}
-	if address := spec.On(v.Tree, r.Host).Address; address.IsValid() {
+	if address := spec.On(c.Tree, r.Host).Address; address.IsValid() {
 		r.Address = address.Addr().String()
 	}
 	for _, m := range members {
-		why := service.WhyUnfit(v.Tree, v.Res, m)
+		why := service.WhyUnfit(c.Tree, c.Resource(), m)
 		if m != r.Host {
-			why = cmp.Or(why, service.FaultOf(v.Tree, v.Res, m))
+			why = cmp.Or(why, service.FaultOf(c.Tree, c.Resource(), m))
 		}
-		if why != "" && !trust.IsBackup(v.Tree, m) && !v.Silent(m) {
+		if why != "" && !trust.IsBackup(c.Tree, m) && !c.Silent(m) {
 			r.Unfit[m] = why
 		}
 	}
-	state, cause := serviceState(v, spec)
+	state, cause := serviceState(c, spec)
 	r.State = string(state)
 	r.Cause = cause
 	return r
 }
 
-func serviceState(v *View, spec service.Spec) (state schema.ServiceState, cause string) {
-	primary := v.Designated()
-	_, reports := schema.Service.Of(v.Res, primary).Lookup(v.Tree)
+func serviceState(c *Context, spec service.Spec) (state schema.ServiceState, cause string) {
+	primary := c.Designated()
+	_, reports := schema.Service.Of(c.Resource(), primary).Lookup(c.Tree)
 	switch {
-	case spec.Exists() && service.IsDormant(v.Tree, v.Res):
+	case spec.Exists() && service.IsDormant(c.Tree, c.Resource()):
 		return serviceDormant, "no member allows it"
 	case primary == "":
 		return schema.ServiceStopped, "no primary is designated"
-	case v.Silent(primary):
+	case c.Silent(primary):
 		return serviceUnknown, "marsd does not answer"
 	case !spec.Exists() && !reports:
 		return serviceUnknown, "marsd does not report on it"
 	}
-	state, cause = service.StateOn(v.Tree, v.Res, primary)
-	if fault := service.FaultOf(v.Tree, v.Res, primary); fault != "" && state == schema.ServiceRunning {
+	state, cause = service.StateOn(c.Tree, c.Resource(), primary)
+	if fault := service.FaultOf(c.Tree, c.Resource(), primary); fault != "" && state == schema.ServiceRunning {
 		return serviceUnhealthy, fault
 	}
 	if spec.IsHeld() && state != schema.ServiceFailed {
@@ -88,12 +88,12 @@ func serviceState(v *View, spec service.Spec) (state schema.ServiceState, cause 
 }
 
 // Runs reports whether all parts of the service are up on Host, and pass their health tests.
-func (r *FindingServiceReport) Runs() bool { return r.is(schema.ServiceRunning) }
+func (r *ServiceReport) Runs() bool { return r.is(schema.ServiceRunning) }
 
-func (r *FindingServiceReport) is(state schema.ServiceState) bool { return r.State == string(state) }
+func (r *ServiceReport) is(state schema.ServiceState) bool { return r.State == string(state) }
 
 // String tells where the service runs, or why it does not.
-func (r *FindingServiceReport) String() string {
+func (r *ServiceReport) String() string {
 	verbs := map[schema.ServiceState]string{
 		schema.ServiceRunning: "runs",
 		schema.ServiceFailed:  "has failed",

@@ -29,13 +29,13 @@ type Split struct {
 }
 
 // DetectSplit searches for a split brain of a resource. It needs only the tree.
-func DetectSplit(t Tree, res string) Split {
+func DetectSplit(t symlinktree.Reader, res string) Split {
 	s, _ := detectSplit(t, history.Read(t, symlinktree.Resource(res)), res)
 	return s
 }
 
 // detectSplit also returns all sides, that of the designated or last primary first.
-func detectSplit(t Tree, h *history.History, res string) (Split, []side) {
+func detectSplit(t symlinktree.Reader, h *history.History, res string) (Split, []side) {
 	// their links describe a disk that they do not have
 	hosts := slices.DeleteFunc(h.Hosts(), func(host string) bool { return Unconfirmed(t, res, host) })
 	sides := groupSides(h, hosts, (&Context{Tree: t, Res: res}).designatedOrLast())
@@ -73,13 +73,13 @@ func (c *Context) SplitSides() [][]string {
 
 // BehindHole returns the member in whose history there is a gap after the position of host, so that host needs a full
 // sync (invalidate). Empty if there is none.
-func BehindHole(t Tree, res, host string) string {
+func BehindHole(t symlinktree.Reader, res, host string) string {
 	return history.Read(t, symlinktree.Resource(res)).GapBehind(host)
 }
 
 // CommonPast returns the last common position ("log-N-ORIGIN,POS") of host and other, if they have diverged or host is
 // before a gap. Empty otherwise, or if it is unknown.
-func CommonPast(t Tree, res, host, other string) string {
+func CommonPast(t symlinktree.Reader, res, host, other string) string {
 	r := symlinktree.Resource(res)
 	h := history.Read(t, r)
 	switch rel := h.Relate(host, other); {

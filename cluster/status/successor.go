@@ -38,19 +38,19 @@ func (c *Context) bestHost(list []member.Candidate) string {
 // successor returns the member on which a failover can replace a lost primary; "" if there is none. The host of the
 // report counts even if its marsd is stopped, and without the defects in excused.
 func (x *finder) successor(lost string, excused ...member.Defect) string {
-	list := x.c.members().WithHistory(x.c.history()).Successors(lost)
+	list := x.members().WithHistory(x.history()).Successors(lost)
 	for i, candidate := range list {
 		if candidate.Host == x.Host {
 			list[i].State = candidate.Ignoring(member.Unreachable).Ignoring(excused...)
 		}
 	}
-	return x.c.bestHost(list)
+	return x.bestHost(list)
 }
 
 // HealthyCopy is for advice that moves the primary role by a handover, or gives up the disk of except. A split brain
 // forbids both.
-func (c facts) HealthyCopy(except string) string {
-	if c.SplitBrain() {
+func (c *Context) HealthyCopy(except string) string {
+	if c.Split().Found {
 		return ""
 	}
 	list := c.members().WithHistory(c.history()).Successors(except)
@@ -60,7 +60,7 @@ func (c facts) HealthyCopy(except string) string {
 	}))
 }
 
-func (c facts) BestCopy(except string) string {
+func (c *Context) BestCopy(except string) string {
 	if healthy := c.HealthyCopy(except); healthy != "" {
 		return healthy
 	}
@@ -71,7 +71,7 @@ func (c facts) BestCopy(except string) string {
 // replacement returns the best other member for a forced promotion, a reachable one if possible; "" if there is none.
 func (x *finder) replacement() string {
 	var reachable, all []member.Candidate
-	for _, s := range x.c.members().Others(x.Host) {
+	for _, s := range x.members().Others(x.Host) {
 		if !s.Synced() {
 			continue
 		}
@@ -81,13 +81,13 @@ func (x *finder) replacement() string {
 			reachable = append(reachable, candidate)
 		}
 	}
-	return cmp.Or(x.c.bestHost(reachable), x.c.bestHost(all))
+	return cmp.Or(x.bestHost(reachable), x.bestHost(all))
 }
 
 // takerOn returns the best reachable member of one side of a split brain for a forced promotion; "" if there is none.
 func (x *finder) takerOn(s side) string {
-	h := x.c.history()
-	members := x.c.members().WithHistory(h).Following(s.tip())
+	h := x.history()
+	members := x.members().WithHistory(h).Following(s.tip())
 	// The writer has its whole log, even if its published length is older.
 	writerHasAll := lastWriter(h, s.writer) == s.writer && lastWriter(h, s.tip()) == s.writer
 	hosts := s.members

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/model/failover"
 	"mars/cluster/model/trust"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 )
 
@@ -207,7 +208,7 @@ func (c *Context) Summary(resources []string) *Summary {
 	targets := c.targetFindings()
 	for _, res := range resources {
 		x, list := c.examine(res)
-		one := x.c
+		one := x.Context
 		r := x.r
 		s.UnmetWishes = append(s.UnmetWishes, x.unmetPolicies(targets)...)
 		sum := ResourceSummary{Resource: res, SizeBytes: r.SizeBytes, Primary: r.DesignatedPrimary,
@@ -245,8 +246,8 @@ func (c *Context) Summary(resources []string) *Summary {
 	}
 	s.addKeepers(c)
 	s.noteMissingUsers()
-	s.Voters = Voters(c.view())
-	s.UnmetWishes = append(UnmetVoters(c.view(), s.Voters), s.UnmetWishes...)
+	s.Voters = voters(c)
+	s.UnmetWishes = append(unmetVoters(c, s.Voters), s.UnmetWishes...)
 	own := s.addNodes(c, found)
 	found = append(own, Besides(own, found)...)
 	all := Resources(c.Tree)
@@ -267,13 +268,13 @@ func (s *Summary) noteMissingUsers() {
 		}
 	}
 	if len(resources) > 0 {
-		s.Notes = append(s.Notes, MissingUserNote(resources))
+		s.Notes = append(s.Notes, missingUserNote(resources))
 	}
 }
 
 // Causes removes findings that only say that a replica is behind, if another problem can explain that.
 func Causes(list []Finding) []Finding {
-	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(lagConditions) })
+	told := slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return f.in(aboutLag) })
 	if slices.ContainsFunc(Problems(told), canExplainLag) {
 		return told
 	}
@@ -282,9 +283,9 @@ func Causes(list []Finding) []Finding {
 
 // canExplainLag is false for the problems of features that replication does not depend on.
 func canExplainLag(f Finding) bool {
-	aboutSafety := IsAboutVerify(f.Name) || aboutArchive(f) || IsAboutAutoFailover(f.Name)
+	aboutSafety := isAboutVerify(f.Name) || aboutArchive(f) || isAboutAutoFailover(f.Name)
 	aboutUsers := IsAboutAttachment(f.Name) || IsAboutService(f.Name)
-	aboutSettings := f.in(CopyConditions) || f.Name == "settings-unfinished"
+	aboutSettings := f.in(aboutCopies) || f.Is(condSettingsUnfinished)
 	unrelated := aboutSafety || aboutUsers || aboutSettings
 	return !unrelated
 }
@@ -381,7 +382,7 @@ func (r ResourceSummary) SnapshotLines() (lines []string) {
 			}
 		}
 		if count > 0 {
-			lines = append(lines, fmt.Sprintf("snapshots: %d on %s, %s", count, m.Host, SizeText(used)))
+			lines = append(lines, fmt.Sprintf("snapshots: %d on %s, %s", count, m.Host, wording.SizeText(used)))
 		}
 	}
 	for _, t := range r.Timelines {

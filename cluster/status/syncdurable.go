@@ -9,12 +9,12 @@ import (
 )
 
 // secondaries returns the members apart from the designated primary.
-func (x *Finder) secondaries() []string {
+func (x *finder) secondaries() []string {
 	return lists.Filter(x.Members, func(m string) bool { return m != x.Designated() })
 }
 
 // durability judges the key sync-durable. An unreachable member confirms nothing, and reads the setting when it is back.
-func (j Judge) durability(*desired.Key) setting.Judgment {
+func (j judge) durability(*desired.Key) setting.Judgment {
 	link := schema.SyncDurable.Of(j.Res)
 	if !link.Get(j.Tree) || schema.SyncMode.Of(j.Res).Get(j.Tree).Members == 0 {
 		return met

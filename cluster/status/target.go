@@ -14,45 +14,48 @@ import (
 	"mars/symlinktree"
 )
 
-// TargetConditions is the part of Conditions about named targets.
-var TargetConditions = []Row{
-	{"target-differs", FindingWarning, "",
-		"the backup target {name} is a different directory on {on} than on {others}, although all have it at " +
-			"{address}",
-		"a restore from one directory lacks the archives in the other. " +
-			"Mount the share where it is missing, and run the action there. " +
-			"The second {name} in the action stands for the stored address. " +
-			"If the directories differ on purpose, add --unshared",
-		"marsadm set-target {name} {name} --create", "{on}"},
-	{"target-unshared", FindingInfo, "",
-		"the backup target {name} is a different directory on {on} than on {others}, although all have it at " +
-			"{address}",
-		"a restore from one directory lacks the archives in the other. " +
-			"If a share was not mounted, mount it and run on that node: marsadm set-target {name} {name} --create. " +
-			"The second {name} stands for the stored address. " +
-			"If the directories differ on purpose, use --unshared instead of --create",
-		"", ""},
-}
+// targetConditions is the part of Conditions about named targets.
+var targetConditions table
 
-// FindTargets warns of a node that writes archives to a directory of its own, while the others share one at that path.
+// The conditions of targetConditions.
+var (
+	condTargetDiffers = targetConditions.add("target-differs", Warning, "",
+		"the backup target {name} is a different directory on {on} than on {others}, although all have it at "+
+			"{address}",
+		"a restore from one directory lacks the archives in the other. "+
+			"Mount the share where it is missing, and run the action there. "+
+			"The second {name} in the action stands for the stored address. "+
+			"If the directories differ on purpose, add --unshared",
+		"marsadm set-target {name} {name} --create", "{on}", reportedByEachNode)
+	condTargetUnshared = targetConditions.add("target-unshared", Info, "",
+		"the backup target {name} is a different directory on {on} than on {others}, although all have it at "+
+			"{address}",
+		"a restore from one directory lacks the archives in the other. "+
+			"If a share was not mounted, mount it and run on that node: marsadm set-target {name} {name} --create. "+
+			"The second {name} stands for the stored address. "+
+			"If the directories differ on purpose, use --unshared instead of --create",
+		"", "")
+)
+
+// findTargets warns of a node that writes archives to a directory of its own, while the others share one at that path.
 // That points to a missing mount, whereas other addresses were chosen.
-func FindTargets(x *Finder) {
+func findTargets(x *finder) {
 	for _, d := range differingTargets(x) {
 		if d.missesShare {
-			d.report(x, "target-differs")
+			d.report(x, condTargetDiffers)
 		}
 	}
 }
 
-// FindTargetNotes explains the other targets whose path leads to different directories. Each node can have its own
+// findTargetNotes explains the other targets whose path leads to different directories. Each node can have its own
 // one on purpose. They concern the cluster, so only the report of this node has them.
-func FindTargetNotes(x *Finder) {
+func findTargetNotes(x *finder) {
 	if x.Host != x.Node {
 		return
 	}
 	for _, d := range differingTargets(x) {
 		if !d.missesShare {
-			d.report(x, "target-unshared")
+			d.report(x, condTargetUnshared)
 		}
 	}
 }
@@ -65,12 +68,12 @@ type targetDifference struct {
 	missesShare   bool // the host archives there, and only the others share their directory
 }
 
-func (d targetDifference) report(x *Finder, condition string) {
+func (d targetDifference) report(x *finder, condition *Condition) {
 	x.Add(condition, schema.Target.Of(d.host, d.name).Path, "name", d.name, "address", d.address,
 		"on", d.host, "others", strings.Join(d.others, ", "))
 }
 
-func differingTargets(x *Finder) (list []targetDifference) {
+func differingTargets(x *finder) (list []targetDifference) {
 	hostsOf := map[string][]string{}
 	for _, host := range symlinktree.Hosts(x.Tree) {
 		for at := range schema.Target.Row.In(x.Tree.List(schema.HostStatusDir.Of(host).Path)) {
@@ -89,7 +92,7 @@ func differingTargets(x *Finder) (list []targetDifference) {
 
 // differenceOf names a host that misses a share. Otherwise it names the one that differs from the most others, and of
 // these the last one to set the target.
-func differenceOf(x *Finder, name string, hosts []string) (d targetDifference, found bool) {
+func differenceOf(x *finder, name string, hosts []string) (d targetDifference, found bool) {
 	stampOf := func(host string) symlinktree.Stamp { return x.Stamp(schema.Target.Of(host, name).Path) }
 	states := map[string]schema.TargetState{}
 	for _, host := range hosts {
@@ -127,7 +130,7 @@ func differenceOf(x *Finder, name string, hosts []string) (d targetDifference, f
 }
 
 // archivesIn reports whether a host writes the archive of any resource to an address.
-func archivesIn(x *Finder, host, address string) bool {
+func archivesIn(x *finder, host, address string) bool {
 	return slices.ContainsFunc(symlinktree.Resources(x.Tree), func(r symlinktree.Resource) bool {
 		return schema.Archived.Of(r, host).Get(x.Tree).Target == address
 	})

@@ -15,16 +15,20 @@ import (
 	"mars/symlinktree"
 )
 
-// UnfinishedConditions is the part of Conditions about commands that give resources their settings.
-var UnfinishedConditions = []Row{
-	{"command-unfinished", FindingWarning, "", "the command {verb} on {on} {end}",
-		"resources or settings may be missing. The action does the rest. " +
+// unfinishedConditions is the part of Conditions about commands that give resources their settings.
+var unfinishedConditions table
+
+// The conditions of unfinishedConditions.
+var (
+	condCommandUnfinished = unfinishedConditions.add("command-unfinished", Warning, "", "the command {verb} on {on} {end}",
+		"resources or settings may be missing. The action does the rest. "+
 			"To dismiss the warning instead: marsadm delete-file --force {link}",
-		"{command}", "{on}"},
-	{"settings-unfinished", FindingWarning, "", "the resource lacks settings, because its {verb} has not finished",
+		"{command}", "{on}")
+	condSettingsUnfinished = unfinishedConditions.add("settings-unfinished", Warning, "",
+		"the resource lacks settings, because its {verb} has not finished",
 		"it may lack its archive, its retention or its automatic failover. The action sets them",
-		"{command}", "{on}"},
-}
+		"{command}", "{on}")
+)
 
 // repeatable is a command for all resources that records how to repeat it.
 type repeatable struct {
@@ -33,7 +37,7 @@ type repeatable struct {
 	operand string   // stands for unknown arguments
 	last    []string // follow the arguments
 	// left returns the resources of a record whose work is still missing.
-	left func(symlinktree.ReadonlyTree, schema.UnfinishedCommand) []string
+	left func(symlinktree.Reader, schema.UnfinishedCommand) []string
 }
 
 var (
@@ -59,17 +63,17 @@ func RestoreCommandFor(hold schema.ServiceHold) string {
 }
 
 // runs reports whether the command still renews its record.
-func (c repeatable) runs(v *View) bool {
+func (c repeatable) runs(v *Context) bool {
 	record := c.link.Read(v.Tree)
 	return record.State == schema.Present && !record.V.Failed && v.Age(record.Stamp) < schema.UnfinishedLife
 }
 
 // recordOf returns the command that has work left for the resource. A record can lack names, so the default is the
 // newest.
-func (c repeatable) recordOf(v *View) (schema.UnfinishedCommand, bool) {
+func (c repeatable) recordOf(v *Context) (schema.UnfinishedCommand, bool) {
 	newest, exists := c.link.Lookup(v.Tree)
 	for _, record := range newest.All() {
-		if slices.Contains(record.Resources, string(v.Res)) {
+		if slices.Contains(record.Resources, string(v.Resource())) {
 			return record, true
 		}
 	}
@@ -94,22 +98,22 @@ func optionValue(args []string, option string) string {
 	return args[i+1]
 }
 
-// FindUnfinishedCommands reports an apply or a restore --all that has failed or was interrupted, while its work is
+// findUnfinishedCommands reports an apply or a restore --all that has failed or was interrupted, while its work is
 // still missing.
-func FindUnfinishedCommands(x *Finder) {
+func findUnfinishedCommands(x *finder) {
 	if x.Host != x.Node {
 		return
 	}
 	for _, c := range []repeatable{applyCommand, restoreCommand} {
 		for _, record := range c.link.Get(x.Tree).All() {
-			if !record.Failed && c.runs(x.View) {
+			if !record.Failed && c.runs(x.Context) {
 				continue
 			}
 			record.Resources = c.left(x.Tree, record)
 			if len(record.Resources) == 0 {
 				continue
 			}
-			x.Add("command-unfinished", c.link.Path, "verb", c.verb, "end", describeEnd(record), "link", c.link.Path,
+			x.Add(condCommandUnfinished, c.link.Path, "verb", c.verb, "end", describeEnd(record), "link", c.link.Path,
 				"command", c.line(record.Args), "on", record.Host)
 		}
 	}
@@ -131,8 +135,8 @@ func describeEnd(record schema.UnfinishedCommand) string {
 	return text
 }
 
-// FindUnconfigured reports a resource whose command has ended before it had set all settings.
-func FindUnconfigured(x *Finder) {
+// findUnconfigured reports a resource whose command has ended before it had set all settings.
+func findUnconfigured(x *finder) {
 	link := schema.Unconfigured.Of(x.Res)
 	verb, unconfigured := link.Lookup(x.Tree)
 	if !unconfigured {
@@ -148,23 +152,23 @@ func FindUnconfigured(x *Finder) {
 		if c.verb != verb {
 			continue
 		}
-		record, exists := c.recordOf(x.View)
+		record, exists := c.recordOf(x.Context)
 		if !covers(record.Args, x.Res) {
 			record.Args = nil
 		}
 		command = c.line(record.Args)
 		if exists {
-			mayRun = !record.Failed && c.runs(x.View)
+			mayRun = !record.Failed && c.runs(x.Context)
 			on = record.Host
 		}
 	}
 	if !mayRun {
-		x.Add("settings-unfinished", link.Path, "verb", verb, "command", command, "on", on)
+		x.Add(condSettingsUnfinished, link.Path, "verb", verb, "command", command, "on", on)
 	}
 }
 
 // repeatedCreation returns the create-resource that the primary accepts as a repetition.
-func repeatedCreation(x *Finder) string {
+func repeatedCreation(x *finder) string {
 	t, r := x.Tree, x.Res
 	if schema.Placed.Of(r).Get(t).Creator == "" {
 		disk := cmp.Or(schema.Disk.Of(r, x.Designated()).Get(t), "DISK")

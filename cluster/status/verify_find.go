@@ -11,11 +11,11 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// FindVerify reports the copies that differ, cannot be read or may have been edited, and those that the schedule has not
+// findVerify reports the copies that differ, cannot be read or may have been edited, and those that the schedule has not
 // proven equal.
-func FindVerify(x *Finder, r *schema.VerifyReport) {
+func findVerify(x *finder, r *schema.VerifyReport) {
 	for _, m := range verifystate.WithEdit(x.Tree, x.Res, verifystate.EditSuspected) {
-		x.Add("edit-suspected", schema.EditSign.Of(x.Res, m).Path, "member", m)
+		x.Add(condEditSuspected, schema.EditSign.Of(x.Res, m).Path, "member", m)
 	}
 	if r == nil {
 		return
@@ -33,20 +33,20 @@ func FindVerify(x *Finder, r *schema.VerifyReport) {
 		case c.Defect == nil:
 		case isClosedForEdit(x, c.Host): // its member reports disk-edited
 		case slices.Contains(edited, c.Host):
-			x.Add("copy-edited", link, "member", c.Host, "ranges", rangesText(c.Defect))
+			x.Add(condCopyEdited, link, "member", c.Host, "ranges", rangesText(c.Defect))
 		case c.Defect.Kind == schema.DefectTie:
 			tied = append(tied, c)
-		case member.BeyondRepair(x.Tree, x.Res, c.Host): // FindBadBlocks reports it
+		case member.BeyondRepair(x.Tree, x.Res, c.Host): // findBadBlocks reports it
 		case c.Defect.Kind == schema.DefectUnreadable:
-			x.Add("copy-unreadable", link, "member", c.Host, "defect", defectText(c.Defect))
+			x.Add(condCopyUnreadable, link, "member", c.Host, "defect", defectText(c.Defect))
 		case c.Defect.Kind == schema.DefectChanged:
-			x.Add("copy-changed", link, "member", c.Host, "ranges", rangesText(c.Defect))
+			x.Add(condCopyChanged, link, "member", c.Host, "ranges", rangesText(c.Defect))
 		default:
-			x.Add("copy-differs", link, "member", c.Host, "ranges", rangesText(c.Defect))
+			x.Add(condCopyDiffers, link, "member", c.Host, "ranges", rangesText(c.Defect))
 		}
 	}
 	if len(tied) > 0 && len(edited) == 0 { // an edit explains the tie
-		x.Add("copies-differ", schema.Verified.Of(x.Res, tied[0].Host).Path, "members", hostsOf(tied),
+		x.Add(condCopiesDiffer, schema.Verified.Of(x.Res, tied[0].Host).Path, "members", hostsOf(tied),
 			"ranges", rangesText(tied[0].Defect))
 	}
 	if len(overdue) > 0 {
@@ -57,22 +57,22 @@ func FindVerify(x *Finder, r *schema.VerifyReport) {
 				break
 			}
 		}
-		x.Add("verify-overdue", schema.VerifyInterval.Of(x.Res).Path, "members", hostsOf(overdue),
+		x.Add(condVerifyOverdue, schema.VerifyInterval.Of(x.Res).Path, "members", hostsOf(overdue),
 			"interval", schema.Days(*r.Interval, wording.SpanText), "hint", hint)
 	}
 }
 
 // isClosedForEdit reports whether a member has closed its disk, because a scrub has proven an edit.
-func isClosedForEdit(x *Finder, host string) bool {
+func isClosedForEdit(x *finder, host string) bool {
 	_, closes := verifystate.ClosingEdit(x.Tree, x.Res, host)
 	return closes && member.Read(x.Tree, x.Res, host).Has(member.OtherDisk)
 }
 
 // findChanged reports a copy that contradicts its scrub checksums.
-func findChanged(x *Finder, member string) {
+func findChanged(x *finder, member string) {
 	change := defectReport(x.Tree, x.Res, verifystate.Changed(x.Tree, x.Res, member))
 	if change != nil {
-		x.Add("content-changed", schema.ContentChanged.Of(x.Res, member).Path, "member", member, "ranges", rangesText(change))
+		x.Add(condContentChanged, schema.ContentChanged.Of(x.Res, member).Path, "member", member, "ranges", rangesText(change))
 	}
 }
 

@@ -20,8 +20,8 @@ const overdueIntervals = 2
 
 // Verify returns when each copy was last proven equal, and the progress of a running scrub. It returns nil if no
 // scrub of the resource was ever requested or scheduled.
-func Verify(c *View) *schema.VerifyReport {
-	state, interval := verifystate.Read(c.Tree, c.Res), schema.VerifyInterval.Of(c.Res).Get(c.Tree)
+func (c *Context) Verify() *schema.VerifyReport {
+	state, interval := verifystate.Read(c.Tree, c.Resource()), schema.VerifyInterval.Of(c.Resource()).Get(c.Tree)
 	if state.Latest().Token == 0 && interval <= 0 {
 		return nil
 	}
@@ -29,15 +29,15 @@ func Verify(c *View) *schema.VerifyReport {
 	if seconds := float64(interval); seconds > 0 {
 		r.Interval = &seconds
 	}
-	members := symlinktree.Members(c.Tree, c.Res)
-	verdicts := verifystate.Verdicts(c.Tree, c.Res, members)
+	members := symlinktree.Members(c.Tree, c.Resource())
+	verdicts := verifystate.Verdicts(c.Tree, c.Resource(), members)
 	var scans []string
 	for _, m := range members {
 		v := verdicts[m]
 		if v.Equal.Stamp().Time().Sub(c.Now.Time()) > time.Hour {
 			v.Equal = 0 // a clock was far ahead, so the age of the proof is unknown
 		}
-		defect := defectReport(c.Tree, c.Res, v.Defect)
+		defect := defectReport(c.Tree, c.Resource(), v.Defect)
 		one := schema.VerifiedCopy{Host: m, Outcome: v.Outcome, Reason: v.Reason, Text: verdictText(v, defect),
 			Repaired: v.Repaired, Defect: defect, Order: int64(v.Order)}
 		if v.Equal != 0 {
@@ -48,7 +48,7 @@ func Verify(c *View) *schema.VerifyReport {
 			one.Overdue = unprovenFor(c, m, v) > overdueIntervals**r.Interval
 		}
 		if state.Running() {
-			scan := schema.VerifyScanning.Of(c.Res, m).Get(c.Tree)
+			scan := schema.VerifyScanning.Of(c.Resource(), m).Get(c.Tree)
 			if scan.Mark != state.Run.Mark {
 				scan = schema.VerifyScan{}
 			}
@@ -65,7 +65,7 @@ func Verify(c *View) *schema.VerifyReport {
 	case !state.Running():
 	case state.Run.Phase == schema.PhaseRepair:
 		r.Phase, r.Progress = string(state.Run.Phase), "repairing the ranges that differ"+logPassesText(state.Run.Order, verdicts)
-		if members := schema.RepairWaits.Of(c.Res, schema.Primary.Of(c.Res).Get(c.Tree)).Get(c.Tree); members != "" {
+		if members := schema.RepairWaits.Of(c.Resource(), schema.Primary.Of(c.Resource()).Get(c.Tree)).Get(c.Tree); members != "" {
 			r.Progress += ": waiting for an answer of " + members
 		}
 	case state.Run.Phase == schema.PhaseRecheck:
@@ -90,14 +90,14 @@ func logPassesText(order schema.VerifyOrder, verdicts map[string]schema.VerifyVe
 	return fmt.Sprintf(" (without a majority that reads the logs at least %d times; --from HOST does not read them)", passes)
 }
 
-// CopyDiffers reports whether a scrub has found the copy of a member different or unreadable.
-func CopyDiffers(c *View, host string) bool {
-	return defectReport(c.Tree, c.Res, c.Member(host).Verdict().Defect) != nil
+// copyDiffers reports whether a scrub has found the copy of a member different or unreadable.
+func copyDiffers(c *Context, host string) bool {
+	return defectReport(c.Tree, c.Resource(), c.Member(host).Verdict().Defect) != nil
 }
 
 // unprovenFor returns for how many seconds a scheduled scrub could have proven a copy equal, and has not.
-func unprovenFor(c *View, member string, v schema.VerifyVerdict) float64 {
-	r := c.Res
+func unprovenFor(c *Context, member string, v schema.VerifyVerdict) float64 {
+	r := c.Resource()
 	since := max(v.Equal.Stamp(), c.Stamp(schema.VerifyInterval.Of(r).Path), c.Stamp(schema.Disk.Of(r, member).Path),
 		c.Stamp(schema.SkipCheck.Of(r, member).Path))
 	return c.Age(since).Seconds()
@@ -105,7 +105,7 @@ func unprovenFor(c *View, member string, v schema.VerifyVerdict) float64 {
 
 // defectReport describes a defect by volumes. It leaves out ranges in removed volumes, and returns nil if no other one
 // is known.
-func defectReport(t schema.Getter, res symlinktree.Resource, d schema.Defect) *schema.VerifiedDefect {
+func defectReport(t schema.Reader, res symlinktree.Resource, d schema.Defect) *schema.VerifiedDefect {
 	if d.Kind == "" {
 		return nil
 	}
@@ -200,7 +200,7 @@ func defectText(d *schema.VerifiedDefect) string {
 }
 
 // SpansText returns the amount of some ranges of a resource, and their offsets in its volumes.
-func SpansText(t schema.Getter, res symlinktree.Resource, spans schema.Spans) string {
+func SpansText(t schema.Reader, res symlinktree.Resource, spans schema.Spans) string {
 	all := schema.Defect{Kind: schema.DefectChanged, Bytes: extent.Ranges(spans).Bytes(), Count: int64(len(spans)), Spans: spans}
 	if d := defectReport(t, res, all); d != nil {
 		return rangesText(d)

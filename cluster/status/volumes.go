@@ -11,16 +11,6 @@ import (
 	"mars/symlinktree"
 )
 
-// States of a volume on a member.
-const (
-	VolumeConsistent   = FindingVolumeConsistent
-	VolumeCopying      = FindingVolumeCopying
-	VolumeWaiting      = FindingVolumeWaiting
-	VolumeDiffers      = FindingVolumeDiffers
-	VolumeNoDisk       = FindingVolumeNoDisk
-	VolumeUnusableDisk = FindingVolumeUnusableDisk
-)
-
 // withoutHoles returns how many bytes before an address do not belong to removed volumes.
 func withoutHoles(l volume.Layout, addr int64) int64 {
 	bytes := addr
@@ -36,7 +26,7 @@ func withoutHoles(l volume.Layout, addr int64) int64 {
 func (c *Context) Volumes(host string) (list []VolumeReport) {
 	t := c.Tree
 	r := c.Resource()
-	l := Layout(c.view())
+	l := layout(c)
 	synced, wanted := c.syncAddresses(host)
 	consistent := diskstate.ConsistentSize(t, r, host)
 	blocked := false
@@ -49,7 +39,7 @@ func (c *Context) Volumes(host string) (list []VolumeReport) {
 			report.State = VolumeNoDisk
 		case report.Problem != "", c.diskAbsent(host, report.Disk), Unconfirmed(t, c.Res, host), OtherDisk(t, c.Res, host):
 			report.State = VolumeUnusableDisk
-		case HasOtherVolumes(c.view(), host) && !slices.Contains(diskstate.Layout(t, r, host).Volumes(), v):
+		case hasOtherVolumes(c, host) && !slices.Contains(diskstate.Layout(t, r, host).Volumes(), v):
 			report.State = VolumeDiffers
 		case v.Start >= wanted && wanted > 0: // its replay has not reached the addition
 			report.State = VolumeWaiting
@@ -119,7 +109,7 @@ func unlessZero[T comparable](v T) *T {
 
 // severalVolumes returns the volumes on host; nil if the resource has only one.
 func (c *Context) severalVolumes(host string) []VolumeReport {
-	if len(Layout(c.view()).Volumes()) < 2 {
+	if len(layout(c).Volumes()) < 2 {
 		return nil
 	}
 	return c.Volumes(host)
@@ -146,7 +136,7 @@ func (c *Context) SpareSpace(v VolumeReport) (unused, possible int64) {
 		}
 		return size - v.SizeBytes
 	}
-	_, disk := DiskSize(c.Tree, c.Resource(), v.Host, v.Name)
+	_, disk := diskSize(c.Tree, c.Resource(), v.Host, v.Name)
 	return above(disk), above(PossibleVolumeSize(c.Tree, c.Res, v.Name))
 }
 
@@ -157,7 +147,7 @@ func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
 			list = append(list, c.severalVolumes(m.Host)...)
 		}
 	}
-	l := Layout(c.view())
+	l := layout(c)
 	slices.SortStableFunc(list, func(a, b VolumeReport) int {
 		x, _ := l.Find(a.Name)
 		y, _ := l.Find(b.Name)
@@ -168,7 +158,7 @@ func (c *Context) volumesOf(members []MemberSummary) (list []VolumeReport) {
 
 // PossibleVolumeSize returns the largest size of a volume that the disks of all members can hold, in bytes; 0 if
 // unknown. The first volume has the name "". A member that has no disk for a further volume sets no limit.
-func PossibleVolumeSize(t Tree, res, name string) (least int64) {
+func PossibleVolumeSize(t symlinktree.Reader, res, name string) (least int64) {
 	r := symlinktree.Resource(res)
 	v, ok := schema.Layout.Of(r).Get(t).Find(name)
 	if !ok && name != volume.First {
@@ -178,7 +168,7 @@ func PossibleVolumeSize(t Tree, res, name string) (least int64) {
 		if name != volume.First && diskstate.VolumeDisk(t, r, h, v).Path == "" {
 			continue
 		}
-		_, n := DiskSize(t, r, h, name)
+		_, n := diskSize(t, r, h, name)
 		if n == 0 {
 			return 0
 		}

@@ -11,9 +11,9 @@ import (
 	"mars/internal/format/wording"
 )
 
-// FindVolumeDisks reports the further volumes for which a member has no usable disk.
-func FindVolumeDisks(x *Finder, member string, volumes []FindingVolumeReport) {
-	if x.Unconfirmed(member) || HasOtherVolumes(x.View, member) {
+// findVolumeDisks reports the further volumes for which a member has no usable disk.
+func findVolumeDisks(x *finder, member string, volumes []VolumeReport) {
+	if x.Unconfirmed(member) || hasOtherVolumes(x.Context, member) {
 		return // it can take no disk before that is repaired
 	}
 	promotion := member + " cannot be promoted"
@@ -24,85 +24,85 @@ func FindVolumeDisks(x *Finder, member string, volumes []FindingVolumeReport) {
 		values := []string{"member", member, "volume", v.Name, "promotion", promotion}
 		switch {
 		case v.Disk == "":
-			x.Add("volume-no-disk", schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
+			x.Add(condVolumeNoDisk, schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
 				append(values, "size", wording.Bytes(v.SizeBytes))...)
 		case v.Problem != "":
-			x.Add("volume-disk-unusable", schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
+			x.Add(condVolumeDiskUnusable, schema.VolumeDisk.Of(x.Res, member, v.Name).Path,
 				append(values, "volumedisk", v.Disk, "error", v.Problem, "bytes", strconv.FormatInt(v.SizeBytes, 10))...)
 		}
 	}
 }
 
 // volumeCopyConditions replace the conditions of a resync if the member can be promoted with its earlier volumes.
-var volumeCopyConditions = map[string]string{
-	"sync-running": "volume-copying", "sync-starting": "volume-copying", "sync-queued": "volume-copying",
-	"sync-paused": "volume-copy-paused", "sync-waiting": "volume-copy-waiting",
+var volumeCopyConditions = map[*Condition]*Condition{
+	CondSyncRunning: CondVolumeCopying, CondSyncStarting: CondVolumeCopying, CondSyncQueued: CondVolumeCopying,
+	condSyncPaused: condVolumeCopyPaused, condSyncWaiting: condVolumeCopyWaiting,
 }
 
-// AddSync adds a finding about the resync.
-func AddSync(x *Finder, name, link string, values ...string) {
+// addSync adds a finding about the resync.
+func addSync(x *finder, condition *Condition, link string, values ...string) {
 	if names := x.Lacking(x.Host); names != nil {
-		name, values = volumeCopyConditions[name], append(values, "volumes", wording.Volumes(names))
+		condition, values = volumeCopyConditions[condition], append(values, "volumes", wording.Volumes(names))
 	}
-	x.Add(name, link, values...)
+	x.Add(condition, link, values...)
 }
 
-// HasOtherVolumes reports whether marsd on host says that its volumes do not fit those of the resource.
-func HasOtherVolumes(c *View, host string) bool {
-	return message.Of(c.Res, host).Get(c.Tree, message.KeyVolumes).Text != ""
+// hasOtherVolumes reports whether marsd on host says that its volumes do not fit those of the resource.
+func hasOtherVolumes(c *Context, host string) bool {
+	return message.Of(c.Resource(), host).Get(c.Tree, message.KeyVolumes).Text != ""
 }
 
-// FindOtherVolumes reports a member whose volumes do not fit those of the resource. In a split brain the advice for
+// findOtherVolumes reports a member whose volumes do not fit those of the resource. In a split brain the advice for
 // that applies, which chooses the side to keep.
-func FindOtherVolumes(x *Finder, member string) bool {
+func findOtherVolumes(x *finder, member string) bool {
 	source := message.Of(x.Res, member)
-	if !HasOtherVolumes(x.View, member) {
+	if !hasOtherVolumes(x.Context, member) {
 		return false
 	}
-	if x.SplitBrain() {
+	if x.Split().Found {
 		addOwnVolumes(x, member)
 		return false
 	}
 	if member == x.Designated() {
-		x.Add("volumes-differ-primary", source.Link(message.KeyVolumes),
+		x.Add(condVolumesDifferPrimary, source.Link(message.KeyVolumes),
 			append(choosePrimary(x, member, "with the volumes of "+member), "member", member)...)
 	} else {
-		x.Add("volumes-differ", source.Link(message.KeyVolumes), "member", member)
+		x.Add(CondVolumesDiffer, source.Link(message.KeyVolumes), "member", member)
 	}
 	return true
 }
 
 // addOwnVolumes adds to the effect of a split brain which volumes only the side of a member has.
-func addOwnVolumes(x *Finder, member string) {
+func addOwnVolumes(x *finder, member string) {
 	var names []string
 	for _, v := range diskstate.Layout(x.Tree, x.Res, member).Volumes() {
-		if theirs, ok := Layout(x.View).Find(v.Name); !ok || theirs.Start != v.Start {
+		if theirs, ok := layout(x.Context).Find(v.Name); !ok || theirs.Start != v.Start {
 			names = append(names, v.Name)
 		}
 	}
-	i := slices.IndexFunc(x.Findings, func(f FindingFinding) bool { return strings.HasPrefix(f.Name, "split-brain") })
+	i := slices.IndexFunc(x.Findings, func(f Finding) bool { return strings.HasPrefix(f.Name, "split-brain") })
 	if i >= 0 && names != nil {
 		x.Findings[i].Effect += ". If the side of " + member + " is discarded, " + string(x.Res) + " loses " +
 			wording.Volumes(names) + " of " + member
 	}
 }
 
-// FindPartialPrimary reports a designated primary that does not become primary, because it lacks volumes.
-func FindPartialPrimary(x *Finder) bool {
+// findPartialPrimary reports a designated primary that does not become primary, because it lacks volumes.
+func findPartialPrimary(x *finder) bool {
 	names := x.Lacking(x.Host)
 	if names == nil {
 		return false
 	}
 	lacks := wording.Volumes(names)
-	x.Add("primary-lacks-volume", schema.SyncStatus.Of(x.Res, x.Host).Path,
+	x.Add(condPrimaryLacksVolume, schema.SyncStatus.Of(x.Res, x.Host).Path,
 		append(choosePrimary(x, x.Host, "without "+lacks), "volumes", lacks)...)
 	return true
 }
 
 // choosePrimary returns the advice for a designated member that would change the volumes by becoming primary. how tells
 // the change. The action prefers a member that has all volumes.
-func choosePrimary(x *Finder, member, how string) (values []string) {
-	forced := ForcedFailoverOf(string(x.Res))
+func choosePrimary(x *finder, member, how string) (values []string) {
+	forced := forcedFailoverOf(string(x.Res))
 	best := x.BestCopy(member)
 	if best == "" {
 		return []string{"choice", "No other member has a complete copy. The action continues " + how, "command", forced, "at", member}

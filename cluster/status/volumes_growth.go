@@ -11,11 +11,11 @@ import (
 	"mars/internal/format/wording"
 )
 
-// FindGrowth reports a member that has not prepared its disk for a larger device yet.
-func FindGrowth(x *Finder) {
+// findGrowth reports a member that has not prepared its disk for a larger device yet.
+func findGrowth(x *finder) {
 	t, host := x.Tree, x.Host
 	sizes := diskstate.ReadSizes(t, x.Res, host)
-	goal := Layout(x.View)
+	goal := layout(x.Context)
 	if sizes.ZeroTo > goal.Size() {
 		goal = schema.GrowToLayout.Of(x.Res).Get(t)
 	}
@@ -30,20 +30,20 @@ func FindGrowth(x *Finder) {
 	}
 	volumes := goal.Volumes()
 	for _, v := range volumes {
-		if link, disk := DiskSize(t, x.Res, host, v.Name); disk > 0 && disk < v.Size && x.Message(message.KeyResize).Text != "" {
-			x.Add("resize-disk-small", link, append(describe(v), "have", wording.Bytes(disk))...)
+		if link, disk := diskSize(t, x.Res, host, v.Name); disk > 0 && disk < v.Size && x.Message(message.KeyResize).Text != "" {
+			x.Add(condResizeDiskSmall, link, append(describe(v), "have", wording.Bytes(disk))...)
 			return
 		}
 	}
 	i := slices.IndexFunc(volumes, func(v volume.Volume) bool { return v.End > sizes.Replica })
 	if m := x.Message(message.KeyZeroing); sizes.ZeroTo > 0 && i >= 0 && m.Text != "" {
-		x.Add("resize-zeroing", x.Source().Link(message.KeyZeroing), append(describe(volumes[i]), "progress", Quote(m))...)
+		x.Add(condResizeZeroing, x.Source().Link(message.KeyZeroing), append(describe(volumes[i]), "progress", quote(m))...)
 	}
 }
 
-// FindMissingSize reports that the link size was removed. The largest replica tells its value, because a resource never
+// findMissingSize reports that the link size was removed. The largest replica tells its value, because a resource never
 // shrinks. repair returns the command that sets a link.
-func FindMissingSize(x *Finder, repair func(link, value string) (command, at string)) bool {
+func findMissingSize(x *finder, repair func(link, value string) (command, at string)) bool {
 	link := schema.Size.Of(x.Res)
 	var largest volume.Layout
 	for _, m := range x.Members {
@@ -56,6 +56,6 @@ func FindMissingSize(x *Finder, repair func(link, value string) (command, at str
 		return false
 	}
 	command, at := repair(link.Path, largest.String())
-	x.Add("size-missing", link.Path, "command", command, "at", at)
+	x.Add(condSizeMissing, link.Path, "command", command, "at", at)
 	return true
 }

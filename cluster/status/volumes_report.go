@@ -9,16 +9,16 @@ import (
 
 // States of a volume on a member.
 const (
-	FindingVolumeConsistent   = "consistent"    // the member can be promoted with it
-	FindingVolumeCopying      = "copying"       // its resync has not ended, or replay has not passed the sync end
-	FindingVolumeWaiting      = "waiting"       // its resync cannot begin, because an earlier volume has no usable disk
-	FindingVolumeDiffers      = "differs"       // the member has another volume at these addresses
-	FindingVolumeNoDisk       = "no disk"       // the member was given no disk for it
-	FindingVolumeUnusableDisk = "unusable disk" // the disk is missing, cannot be opened, or is not known to be a replica
+	VolumeConsistent   = "consistent"    // the member can be promoted with it
+	VolumeCopying      = "copying"       // its resync has not ended, or replay has not passed the sync end
+	VolumeWaiting      = "waiting"       // its resync cannot begin, because an earlier volume has no usable disk
+	VolumeDiffers      = "differs"       // the member has another volume at these addresses
+	VolumeNoDisk       = "no disk"       // the member was given no disk for it
+	VolumeUnusableDisk = "unusable disk" // the disk is missing, cannot be opened, or is not known to be a replica
 )
 
-// FindingVolumeReport is a volume of a resource on one member.
-type FindingVolumeReport struct {
+// VolumeReport is a volume of a resource on one member.
+type VolumeReport struct {
 	Name       string `json:"name"`        // empty: the first volume
 	DeviceName string `json:"device_name"` // db, or db.wal
 	Host       string `json:"host"`
@@ -41,9 +41,9 @@ type FindingVolumeReport struct {
 }
 
 // StateText returns the state with the progress of a copy, and with the use of the device.
-func (v FindingVolumeReport) StateText() string {
+func (v VolumeReport) StateText() string {
 	switch {
-	case v.State == FindingVolumeCopying && v.SyncRest > 0:
+	case v.State == VolumeCopying && v.SyncRest > 0:
 		return v.State + ", " + wording.SizeText(v.SyncRest) + " left"
 	case v.MountPoint != "":
 		return v.State + ", mounted on " + v.MountPoint
@@ -53,16 +53,16 @@ func (v FindingVolumeReport) StateText() string {
 	return v.State
 }
 
-// Layout returns the layout of the resource; nil while its link is broken.
-func Layout(c *View) volume.Layout {
-	if l, ok := schema.Layout.Of(c.Res).Lookup(c.Tree); ok {
+// layout returns the layout of the resource; nil while its link is broken.
+func layout(c *Context) volume.Layout {
+	if l, ok := schema.Layout.Of(c.Resource()).Lookup(c.Tree); ok {
 		return l
 	}
 	return nil
 }
 
-// DiskSize returns the link with the size of the disk of host for a volume, and that size in bytes; 0 if unknown.
-func DiskSize(t schema.Getter, r symlinktree.Resource, host, name string) (link string, size int64) {
+// diskSize returns the link with the size of the disk of host for a volume, and that size in bytes; 0 if unknown.
+func diskSize(t schema.Reader, r symlinktree.Resource, host, name string) (link string, size int64) {
 	if name == volume.First {
 		l := schema.DiskSize.Of(r, host)
 		return l.Path, l.Get(t)

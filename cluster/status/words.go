@@ -97,7 +97,7 @@ func (c *Context) diskWord(host string) string {
 		}
 		return "InConsistent"
 	}
-	if CopyDiffers(c.view(), host) {
+	if copyDiffers(c, host) {
 		return "Differs"
 	}
 	if a.WorkRest() > 0 {
@@ -270,7 +270,9 @@ func (c *Context) mountOf(host, dev string) (Mount, bool) {
 }
 
 // PossibleSize returns the largest size of the first volume that the disks of all members can hold; 0 if unknown.
-func PossibleSize(t Tree, res string) int64 { return PossibleVolumeSize(t, res, volume.First) }
+func PossibleSize(t symlinktree.Reader, res string) int64 {
+	return PossibleVolumeSize(t, res, volume.First)
+}
 
 // Messages returns the messages in a directory whose keys start with kind and that keep accepts.
 func (c *Context) Messages(dir, kind string, keep func(key, value string, stamp symlinktree.Stamp) bool) []string {

@@ -19,7 +19,7 @@ import (
 	"mars/transport"
 )
 
-// This part of the package lets the nodes of Kubernetes form one MARS cluster.
+// This file lets the nodes of Kubernetes form one MARS cluster.
 //
 // The manifests have an empty Secret. The first node that fills it is the founder, and creates the cluster. Each other
 // node takes the cluster secret from there, and joins a node whose marsd is ready.

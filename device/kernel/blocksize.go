@@ -17,7 +17,7 @@ const (
 	SmallBlock = 512
 )
 
-// ProbeSize is how many bytes from the start of a device BlockSize reads.
+// ProbeSize is how many bytes from the start of a device blockSize reads.
 const ProbeSize = 68 << 10
 
 // DiskBlockSize returns the logical block size of a backing disk in bytes, at most LargeBlock; SmallBlock for a file.
@@ -51,7 +51,7 @@ func (c Config) blockSize(spec *Spec, size int64, log *slog.Logger) (int64, erro
 			return 0, fmt.Errorf("read what the device begins with: %w", err)
 		}
 	}
-	block, why := BlockSize(head, size)
+	block, why := blockSize(head, size)
 	if spec.Disk != "" && block == LargeBlock && isZero(head) {
 		var err error
 		if block, err = DiskBlockSize(spec.Disk); err != nil {
@@ -64,12 +64,12 @@ func (c Config) blockSize(spec *Spec, size int64, log *slog.Logger) (int64, erro
 
 func isZero(p []byte) bool { return len(bytes.Trim(p, "\x00")) == 0 }
 
-// BlockSize chooses the block size for a device of size bytes that starts with head (ProbeSize bytes, or the whole
+// blockSize chooses the block size for a device of size bytes that starts with head (ProbeSize bytes, or the whole
 // device). It is for resources without a stored block size. It guesses, because partition tables do not contain their
 // sector size. What was made for blocks of 512 bytes cannot be used with larger ones, but nearly everything works with
-// smaller ones. So BlockSize returns LargeBlock for an empty device and for content made for such blocks, and
+// smaller ones. So blockSize returns LargeBlock for an empty device and for content made for such blocks, and
 // SmallBlock for everything else. why describes the content.
-func BlockSize(head []byte, size int64) (block int64, why string) {
+func blockSize(head []byte, size int64) (block int64, why string) {
 	if size%LargeBlock != 0 {
 		return SmallBlock, fmt.Sprintf("its size of %d bytes is no multiple of %d", size, LargeBlock)
 	}

@@ -60,7 +60,7 @@ func TestBlockSize(t *testing.T) {
 		for _, p := range tc.head {
 			copy(head[p.off:], p.data)
 		}
-		if got, why := BlockSize(head, tc.size); got != tc.want || why == "" {
+		if got, why := blockSize(head, tc.size); got != tc.want || why == "" {
 			t.Errorf("%s: %d because of %q, want %d", tc.name, got, why, tc.want)
 		}
 		// A block size that is stored with the resource has priority over the content.
@@ -96,7 +96,7 @@ func TestUsableWith(t *testing.T) {
 	}
 }
 
-// BlockSize recognises a file system that mkfs.ext4 of this machine has made.
+// blockSize recognises a file system that mkfs.ext4 of this machine has made.
 func TestBlockSizeOfExt4(t *testing.T) {
 	mkfs, err := exec.LookPath("mkfs.ext4")
 	if err != nil {
@@ -111,7 +111,7 @@ func TestBlockSizeOfExt4(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, why := BlockSize(b[:ProbeSize], int64(len(b))); got != want || !strings.Contains(why, unit) {
+		if got, why := blockSize(b[:ProbeSize], int64(len(b))); got != want || !strings.Contains(why, unit) {
 			t.Errorf("block size of ext4 with blocks of %s bytes: %d because of %q, want %d", unit, got, why, want)
 		}
 	}
@@ -121,7 +121,7 @@ func FuzzBlockSize(f *testing.F) {
 	f.Add([]byte("XFSB"), int64(4096))
 	f.Add(make([]byte, 512), int64(512))
 	f.Fuzz(func(t *testing.T, head []byte, size int64) {
-		if b, why := BlockSize(head, size); (b != LargeBlock && b != SmallBlock) || why == "" || (size%LargeBlock != 0 && b != SmallBlock) {
+		if b, why := blockSize(head, size); (b != LargeBlock && b != SmallBlock) || why == "" || (size%LargeBlock != 0 && b != SmallBlock) {
 			t.Errorf("%d because of %q", b, why)
 		}
 	})

@@ -25,8 +25,8 @@ type Conn interface {
 type Spec struct {
 	Resource string // name of the device: that of a resource, or RESOURCE@SNAPSHOT
 	Size     int64  // bytes
-	// BlockSize is the logical block size in bytes. 0: it was never stored, so the content of the device decides (Head,
-	// and the function BlockSize). An empty device gets the block size of Disk.
+	// blockSize is the logical block size in bytes. 0: it was never stored, so the content of the device decides (Head,
+	// and the function blockSize). An empty device gets the block size of Disk.
 	BlockSize int64
 	// Head reads the start of the device, up to ProbeSize bytes. It may block.
 	Head   func(p []byte) error
@@ -60,7 +60,7 @@ type State struct {
 	Index int    // -1: the device does not exist yet
 	Path  string // /dev/nbdN or /dev/ublkbN; "" if the device does not exist
 	Link  string // the link to the device for users, or Path while Reserve has removed the link
-	// BlockSize is the logical block size in bytes; 0: not known yet.
+	// blockSize is the logical block size in bytes; 0: not known yet.
 	BlockSize int64
 	// Live connections. 0 while the device is paused: requests wait.
 	Connections int

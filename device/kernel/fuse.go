@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/sys/linux"
 	"mars/internal/sys/wait"
 )
 
@@ -79,7 +80,7 @@ func (f *Fuse) leftoverLoop(resource string) string {
 		return loop
 	}
 	linked, _ := os.Readlink(f.link(resource))
-	for loop, backing := range f.files.backings() {
+	for loop, backing := range linux.Loops(f.files.sys) {
 		name := strings.TrimSuffix(backing, deletedSuffix)
 		if f.files.Node(loop) == linked && (name == file || name == "/"+resource) && hasFailedFile(linked) {
 			return loop
@@ -95,7 +96,7 @@ const deletedSuffix = " (deleted)"
 // loopOf returns the loop device of a file; "" if there is none. The kernel also lists loop devices of other
 // containers, whose files can have the same name.
 func (f *Fuse) loopOf(file string) string {
-	for loop, backing := range f.files.backings() {
+	for loop, backing := range linux.Loops(f.files.sys) {
 		if strings.TrimSuffix(backing, deletedSuffix) == file && f.files.backedBy(loop, f.files.fileSystem(file)) {
 			return loop
 		}
@@ -321,7 +322,7 @@ func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) 
 	}
 	cmd := exec.Command("nbdfuse", d.f.exportFile(r), "--unix", d.spec.Socket)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for marsd
-	var stderr limitedBuffer
+	stderr := linux.Tail{Limit: 1000}
 	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%w; the package libnbd-bin or nbdfuse has it", err)
@@ -346,13 +347,13 @@ func (d *FuseDevice) make(ctx context.Context) (ended chan struct{}, err error) 
 		}
 		select {
 		case <-ended:
-			return nil, fmt.Errorf("nbdfuse has ended: %s: %s", cmd.ProcessState, stderr.String())
+			return nil, fmt.Errorf("nbdfuse has ended: %s: %s", cmd.ProcessState, strings.TrimSpace(stderr.String()))
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		case <-time.After(10 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
-			return nil, fmt.Errorf("nbdfuse does not show %s within %v: %v: %s", d.f.exportFile(r), fuseTimeout, err, stderr.String())
+			return nil, fmt.Errorf("nbdfuse does not show %s within %v: %v: %s", d.f.exportFile(r), fuseTimeout, err, strings.TrimSpace(stderr.String()))
 		}
 	}
 	block, err := d.f.cfg.blockSize(&d.spec, d.spec.Size, d.log)
@@ -436,25 +437,6 @@ func (d *FuseDevice) waitExit(cmd *exec.Cmd, ended chan struct{}) {
 	}
 	cmd.Process.Kill()
 	<-ended
-}
-
-// limitedBuffer keeps the first 1000 bytes of what a program writes.
-type limitedBuffer struct {
-	mu sync.Mutex
-	b  []byte
-}
-
-func (l *limitedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.b = append(l.b, p[:min(len(p), 1000-len(l.b))]...)
-	return len(p), nil
-}
-
-func (l *limitedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.TrimSpace(string(l.b))
 }
 
 // makeLoop makes a loop device of a file. It uses direct I/O, because the kernel's cache of the file would miss what

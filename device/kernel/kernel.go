@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,6 @@ import (
 
 	"mars/device/internal/ublk"
 	"mars/internal/format/nbdproto"
-	"mars/internal/sys/defaults"
 )
 
 // ErrInUse means that a block device has a user.
@@ -39,7 +39,7 @@ type Config struct {
 	DeadConn time.Duration
 	// Connections is the number of sockets of one device, or the most queues of ublk. Default 4.
 	Connections int
-	// BlockSize is the block size of all devices in bytes: 512, 1024, 2048 or 4096; 0: Spec.BlockSize decides.
+	// blockSize is the block size of all devices in bytes: 512, 1024, 2048 or 4096; 0: Spec.BlockSize decides.
 	BlockSize int64
 	// Look is the interval at which the users of the devices are checked, unless that takes long. Default 1 s.
 	Look time.Duration
@@ -51,15 +51,24 @@ type Config struct {
 // DefaultConfig returns the defaults of a Config.
 func DefaultConfig() Config {
 	return Config{
-		Dir: DefaultDir, Log: slog.Default(),
+		Dir: defaultDir, Log: slog.Default(),
 		Timeout: 10 * time.Second, DeadConn: 300 * time.Second, Connections: 4, Look: time.Second,
 	}
 }
 
-func (c Config) withDefaults() Config { return defaults.Fill(c, DefaultConfig()) }
+func (c Config) withDefaults() Config {
+	d := DefaultConfig()
+	c.Dir = cmp.Or(c.Dir, d.Dir)
+	c.Log = cmp.Or(c.Log, d.Log)
+	c.Timeout = cmp.Or(c.Timeout, d.Timeout)
+	c.DeadConn = cmp.Or(c.DeadConn, d.DeadConn)
+	c.Connections = cmp.Or(c.Connections, d.Connections)
+	c.Look = cmp.Or(c.Look, d.Look)
+	return c
+}
 
-// DefaultDir is the directory where MARS as a kernel module has its devices.
-const DefaultDir = "/dev/mars"
+// defaultDir is the directory where MARS as a kernel module has its devices.
+const defaultDir = "/dev/mars"
 
 // Validate reports settings that cannot work.
 func (c Config) Validate() error {
@@ -350,9 +359,9 @@ func (k *Kernel) linksTo(resource string, index int) bool {
 	return err == nil && have == k.cfg.Files.Node(deviceName(index))
 }
 
-// TransmissionFlags are the NBD transmission flags of a writable device. With FLUSH and FUA the kernel can order writes.
+// transmissionFlags are the NBD transmission flags of a writable device. With FLUSH and FUA the kernel can order writes.
 // TRIM and WRITE_ZEROES save it from sending zeroes.
-const TransmissionFlags = nbdproto.TransHasFlags | nbdproto.TransFlush | nbdproto.TransFUA |
+const transmissionFlags = nbdproto.TransHasFlags | nbdproto.TransFlush | nbdproto.TransFUA |
 	nbdproto.TransTrim | nbdproto.TransWriteZeroes | nbdproto.TransCanMultiConn
 
 const (

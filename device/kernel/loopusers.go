@@ -7,12 +7,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/sys/linux"
 	"mars/internal/sys/wait"
 )
 
 // loops adds the loop devices that lie on the disks.
 func (f *files) loops(disks []disk, out map[string]*Users) {
-	for loop, backing := range f.backings() {
+	for loop, backing := range linux.Loops(f.sys) {
 		d := f.diskOf(backing, disks)
 		if d == nil && out[loop] == nil && !isExportFile(backing) {
 			d = byNumber(f.deviceBelow(loop), disks)

@@ -34,7 +34,7 @@ func TestMessages(t *testing.T) {
 		wantErr bool
 	}{
 		{name: "connect", got: func() ([]byte, error) {
-			return (&Setup{Index: -1, Size: 256 << 20, BlockSize: 4096, ServerFlags: TransmissionFlags, Timeout: 10 * time.Second,
+			return (&Setup{Index: -1, Size: 256 << 20, BlockSize: 4096, ServerFlags: transmissionFlags, Timeout: 10 * time.Second,
 				DeadConn: 300 * time.Second, Backend: "hosta/r0", Sockets: []int{9, 11}}).encode(true)
 		}, want: `0c00 0200 0000001000000000   0c00 0300 0010000000000000
 			0c00 0500 6d01000000000000   0c00 0600 0000000000000000

@@ -139,11 +139,11 @@ func (d nbdDriver) create(index int, size, block int64) (int, error) {
 func (s *Spec) serverFlags() uint16 {
 	switch {
 	case s.ReadOnly:
-		return TransmissionFlags&^(nbdproto.TransTrim|nbdproto.TransWriteZeroes) | nbdproto.TransReadOnly
+		return transmissionFlags&^(nbdproto.TransTrim|nbdproto.TransWriteZeroes) | nbdproto.TransReadOnly
 	case s.NoTrim:
-		return TransmissionFlags &^ nbdproto.TransTrim
+		return transmissionFlags &^ nbdproto.TransTrim
 	}
-	return TransmissionFlags
+	return transmissionFlags
 }
 
 func (k *Kernel) setup(resource string, index int, fds []int) *Setup {

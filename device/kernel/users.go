@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -200,13 +199,12 @@ func (f *files) users(disks []disk) map[string]*Users {
 
 func (f *files) holders(d disk) (list []string) {
 	for name := range d.names {
-		dir := filepath.Join(f.sys, "block", d.name, "holders")
+		dir := filepath.Join(f.sys, "block", d.name)
 		if name != d.name {
-			dir = filepath.Join(f.sys, "block", d.name, name, "holders")
+			dir = filepath.Join(f.sys, "block", d.name, name)
 		}
-		entries, _ := os.ReadDir(dir)
-		for _, e := range entries {
-			list = append(list, e.Name())
+		for _, holder := range linux.BlockDevice(dir).Holders() {
+			list = append(list, holder.Name())
 		}
 	}
 	return list
@@ -264,19 +262,6 @@ func (f *files) stores(d disk, path string) bool {
 		holder, err := f.disk(name)
 		return err == nil && f.stores(holder, path)
 	})
-}
-
-// backings lists the loop devices with their backing files.
-func (f *files) backings() iter.Seq2[string, string] {
-	return func(yield func(loop, backing string) bool) {
-		list, _ := filepath.Glob(filepath.Join(f.sys, "block", "loop*", "loop", "backing_file"))
-		for _, path := range list {
-			b, err := os.ReadFile(path)
-			if err == nil && !yield(filepath.Base(filepath.Dir(filepath.Dir(path))), strings.TrimSpace(string(b))) {
-				return
-			}
-		}
-	}
 }
 
 // fileSystem returns the device number of the file system that contains a file; 0 if there is none. If nbdfuse was

@@ -1,13 +1,13 @@
 package nbd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"mars/internal/format/nbdproto"
-	"mars/internal/sys/defaults"
 )
 
 // Config are the settings of a Server. The zero value of a field means its default.
@@ -71,7 +71,20 @@ func DefaultConfig() Config {
 // minMemory is the least MaxMemory, in bytes. The largest request fits into it.
 const minMemory = 4 * nbdproto.MaxPayload
 
-func (c Config) withDefaults() Config { return defaults.Fill(c, DefaultConfig()) }
+func (c Config) withDefaults() Config {
+	d := DefaultConfig()
+	c.Log = cmp.Or(c.Log, d.Log)
+	c.MaxConns = cmp.Or(c.MaxConns, d.MaxConns)
+	c.MaxMemory = cmp.Or(c.MaxMemory, d.MaxMemory)
+	c.StallTimeout = cmp.Or(c.StallTimeout, d.StallTimeout)
+	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, d.HandshakeTimeout)
+	c.DrainTimeout = cmp.Or(c.DrainTimeout, d.DrainTimeout)
+	c.MaxInFlight = cmp.Or(c.MaxInFlight, d.MaxInFlight)
+	c.MaxInFlightBytes = cmp.Or(c.MaxInFlightBytes, d.MaxInFlightBytes)
+	c.ReadWorkers = cmp.Or(c.ReadWorkers, d.ReadWorkers)
+	c.ReceiveBuffer = cmp.Or(c.ReceiveBuffer, d.ReceiveBuffer)
+	return c
+}
 
 // Validate reports settings that cannot work.
 func (c Config) Validate() error {

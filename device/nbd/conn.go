@@ -118,7 +118,7 @@ func (c *conn) run() {
 
 func (c *conn) handshakeFailed(err error) {
 	switch {
-	case errors.Is(err, ErrUnknownExport):
+	case errors.Is(err, errUnknownExport):
 		c.srv.quiet.Info("export", "nbd: client refused", keyPeer, c.peer, keyErr, err)
 	case errors.Is(err, errAborted), errors.Is(err, io.EOF), c.stopping.Load():
 		c.log.Debug("nbd: handshake ended", keyErr, err)

@@ -109,7 +109,7 @@ func (h *handshake) metaContext(id uint32, data []byte) {
 	exp, err := h.dir.find(name)
 	if err != nil {
 		code := nbdproto.RepErrUnknown
-		if errors.Is(err, ErrServerClosed) {
+		if errors.Is(err, errServerClosed) {
 			code = nbdproto.RepErrShutdown
 		}
 		h.refuse(id, code, err.Error())

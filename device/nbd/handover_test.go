@@ -91,7 +91,7 @@ func TestHandOverWaitingSync(t *testing.T) {
 	second := <-syncs
 	ts.passOn(t, m)
 	first(nil)
-	second(ErrServerClosed)
+	second(errServerClosed)
 	reply(t, r, 1, 0)
 	reply(t, r, 2, 0)
 	inStep(t, r)

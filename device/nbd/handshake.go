@@ -219,7 +219,7 @@ func (h *handshake) infoOrGo(id uint32, data []byte) (*export, error) {
 	h.refused = err
 	if err != nil {
 		code := nbdproto.RepErrUnknown
-		if errors.Is(err, ErrServerClosed) {
+		if errors.Is(err, errServerClosed) {
 			code = nbdproto.RepErrShutdown
 		}
 		h.refuse(id, code, err.Error())

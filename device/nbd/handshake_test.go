@@ -321,7 +321,7 @@ func TestDefaultExportStays(t *testing.T) {
 	check(t, ts.Add(Export{Name: "other", Backend: NewMemory(1 << 20)}))
 	want("disk", "")
 	check(t, ts.Remove(testContext(t), "disk"))
-	want("disk", ErrUnknownExport.Error())
+	want("disk", errUnknownExport.Error())
 }
 
 // listExports returns NAME:DESCRIPTION for each export of a socket.

@@ -61,7 +61,7 @@ func (ts *testServer) listen(serve func() error) {
 	go func() { done <- serve() }()
 	ts.t.Cleanup(func() {
 		ts.Close()
-		if err := <-done; err != nil && !errors.Is(err, ErrServerClosed) { // ErrServerClosed: a short test ends before the accept loop begins
+		if err := <-done; err != nil && !errors.Is(err, errServerClosed) { // errServerClosed: a short test ends before the accept loop begins
 			ts.t.Errorf("Serve: %v", err)
 		}
 		for _, b := range []*budget{ts.local, ts.remote} {

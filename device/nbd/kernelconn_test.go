@@ -223,7 +223,7 @@ func TestCut(t *testing.T) {
 		}
 	}
 	late, _ := socketPair(t)
-	if _, err := s.ServeKernel(late, "disk", nil); !errors.Is(err, ErrUnknownExport) {
+	if _, err := s.ServeKernel(late, "disk", nil); !errors.Is(err, errUnknownExport) {
 		t.Errorf("ServeKernel after Cut: %v, want ErrUnknownExport", err)
 	}
 	close(b.end)

@@ -69,7 +69,7 @@ func (s *Server) serve(l net.Listener, d *listener) error {
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
-		return ErrServerClosed
+		return errServerClosed
 	}
 	s.listeners[l] = struct{}{}
 	s.wg.Add(1)

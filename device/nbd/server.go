@@ -19,10 +19,10 @@ import (
 )
 
 var (
-	// ErrServerClosed is returned by Serve and Add after Close.
-	ErrServerClosed = errors.New("nbd server is closed")
-	// ErrUnknownExport means that the export does not exist, is being removed, or is refused to this client.
-	ErrUnknownExport = errors.New("no such export")
+	// errServerClosed is returned by Serve and Add after Close.
+	errServerClosed = errors.New("nbd server is closed")
+	// errUnknownExport means that the export does not exist, is being removed, or is refused to this client.
+	errUnknownExport = errors.New("no such export")
 )
 
 // refusalInterval is the least time between two log lines of one kind about clients.
@@ -86,7 +86,7 @@ func (s *Server) Add(e Export) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return fmt.Errorf("add export %q: %w", e.Name, ErrServerClosed)
+		return fmt.Errorf("add export %q: %w", e.Name, errServerClosed)
 	}
 	if old := s.exports[e.Name]; old != nil {
 		if old.removing {
@@ -180,7 +180,7 @@ func (s *Server) attach(c *conn, name string) (*export, error) {
 	var refused error
 	e, err := s.choose(c.listener.only, name, func(e *export) {
 		if reason := e.dev.Admit(&c.user); reason != nil {
-			refused = fmt.Errorf("export %q: %w for new clients: %v", e.Name, ErrUnknownExport, reason)
+			refused = fmt.Errorf("export %q: %w for new clients: %v", e.Name, errUnknownExport, reason)
 			return
 		}
 		e.conns[c] = struct{}{}
@@ -191,7 +191,7 @@ func (s *Server) attach(c *conn, name string) (*export, error) {
 	}
 	if c.unregister, err = e.dev.Register(c.user); err != nil {
 		s.detach(c, e)
-		return nil, fmt.Errorf("export %q: %w for this client: %v", e.Name, ErrUnknownExport, err)
+		return nil, fmt.Errorf("export %q: %w for this client: %v", e.Name, errUnknownExport, err)
 	}
 	return e, nil
 }
@@ -208,7 +208,7 @@ func (s *Server) choose(only *string, name string, found func(*export)) (*export
 		var err error
 		if name, err = s.defaultExport(); err != nil {
 			return nil, fmt.Errorf("%w by the empty name: %v; ask for an export by its name, or set --nbd-default-export",
-				ErrUnknownExport, err)
+				errUnknownExport, err)
 		}
 	}
 	s.mu.Lock()
@@ -216,10 +216,10 @@ func (s *Server) choose(only *string, name string, found func(*export)) (*export
 	e, err := s.lookup(only, name)
 	switch {
 	case err == nil && byDefault && e.NoDefault:
-		return nil, fmt.Errorf("%w by the empty name: %q cannot be the default export", ErrUnknownExport, name)
+		return nil, fmt.Errorf("%w by the empty name: %q cannot be the default export", errUnknownExport, name)
 	case err == nil:
 		found(e)
-	case byDefault && errors.Is(err, ErrUnknownExport):
+	case byDefault && errors.Is(err, errUnknownExport):
 		err = fmt.Errorf("%w; it is the default export of this address (--nbd-default-export)", err)
 	}
 	return e, err
@@ -269,17 +269,17 @@ func (s *Server) detach(c *conn, e *export) {
 // lookup returns the export for name on a listener that serves only `only` (nil: all exports). The caller holds s.mu.
 func (s *Server) lookup(only *string, name string) (*export, error) {
 	if s.closed {
-		return nil, ErrServerClosed
+		return nil, errServerClosed
 	}
 	if only != nil {
 		if name != "" && name != *only {
-			return nil, fmt.Errorf("export %q: %w here, this address serves %q", name, ErrUnknownExport, *only)
+			return nil, fmt.Errorf("export %q: %w here, this address serves %q", name, errUnknownExport, *only)
 		}
 		name = *only
 	}
 	e := s.exports[name]
 	if e == nil || e.removing {
-		return nil, fmt.Errorf("export %q: %w on this node", name, ErrUnknownExport)
+		return nil, fmt.Errorf("export %q: %w on this node", name, errUnknownExport)
 	}
 	return e, nil
 }

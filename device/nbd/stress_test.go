@@ -367,10 +367,10 @@ func TestServerErrors(t *testing.T) {
 	}
 	check(t, s.Close())
 	check(t, s.Close())
-	if err := s.Serve(l); !errors.Is(err, ErrServerClosed) {
+	if err := s.Serve(l); !errors.Is(err, errServerClosed) {
 		t.Errorf("Serve after Close: %v, want ErrServerClosed", err)
 	}
-	if err := s.Add(Export{Name: "y", Backend: mem}); !errors.Is(err, ErrServerClosed) {
+	if err := s.Add(Export{Name: "y", Backend: mem}); !errors.Is(err, errServerClosed) {
 		t.Errorf("Add after Close: %v, want ErrServerClosed", err)
 	}
 	if s.OpenCount("nix") != 0 || s.InFlight("nix") != 0 {

@@ -44,7 +44,7 @@ func (g *gapRun) check(fs *crashfs.FS) error {
 		return err
 	}
 	defer n.kill(fs)
-	written := device.ReadRegionTracker(fs, resDir+"/local-"+host+"/written", g.size, n.told.pos.Log)
+	written := device.ReadChangeTracker(fs, resDir+"/local-"+host+"/written", g.size, n.told.pos.Log)
 	m := device.NewDirtyBitmap(g.size, 512)
 	image, err := fs.ReadFile(diskPath)
 	for _, how := range []disk.WriteKind{disk.InGap, disk.InLog} {

@@ -105,9 +105,9 @@ func open(fs vfs.FS, l volume.Layout, tune func(*device.EngineConfig)) (*node, e
 	snapshot.SetIndexMemory(n.snapshots, 8)
 	cfg := device.EngineConfig{
 		Snapshots: n.snapshots,
-		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: l.Size(), Journal: n,
+		Resource:  string(res), Host: host, Disk: n.disk, Chain: n.chain, Size: l.Size(), Positions: n,
 		Now: func() time.Time { return n.tree.Clock().Now().Time() }, Log: slog.New(slog.DiscardHandler),
-		Written:      device.OpenRegionTracker(fs, resDir+"/local-"+host+"/written", l.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
+		Changes:      device.OpenChangeTracker(fs, resDir+"/local-"+host+"/written", l.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
 		Empty:        emptymap.Owner{FS: fs, Path: emptyPath},
 		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
 		WritebackAge: 1000 * time.Hour, SyncInterval: time.Hour, WritebackJobs: 1,

@@ -57,7 +57,7 @@ func (f engineFiles) logPath() string { return filepath.Join(f.LogDir, engineLog
 // zone is a dirty zone in engineLog.
 type zone struct{ Min, End int64 }
 
-// journalFunc is a device.Journal that is told each new dirty zone.
+// journalFunc is a device.PositionStore that is told each new dirty zone.
 type journalFunc func(zone)
 
 func (f journalFunc) Dirty(_ logfile.Name, min, end int64) error {
@@ -85,7 +85,7 @@ func (f engineFiles) open(t testing.TB, at zone, budget *pagecache.Budget, journ
 	must(t, err)
 	cfg := device.EngineConfig{
 		Resource: "r0", Host: f.Host, Size: engineSize, Disk: disk, Chain: chain,
-		Journal: journal, PageCache: budget, Log: slog.New(slog.DiscardHandler),
+		Positions: journal, PageCache: budget, Log: slog.New(slog.DiscardHandler),
 	}
 	e, err := device.OpenEngine(context.Background(), cfg, logfile.Position{Log: engineLog, Offset: at.Min}, at.End)
 	must(t, err)

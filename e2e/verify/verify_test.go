@@ -12,6 +12,7 @@ import (
 	"mars/e2e/internal/rig"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
 )
 
 // verifyChunk is the unit in which verify finds differences on small devices, in bytes.
@@ -86,10 +87,15 @@ func verifyScan(n *rig.Node) schema.VerifyScan {
 	return schema.VerifyScan{}
 }
 
-// nodeLinks is a schema.Getter for the tree of a node.
+// nodeLinks is a schema.Reader for the tree of a node.
 type nodeLinks struct{ n *rig.Node }
 
 func (l nodeLinks) Get(path string) (string, bool) { v := l.n.Link(path); return v, v != "" }
+
+func (l nodeLinks) Entry(path string) (symlinktree.Entry, bool) {
+	text, ok := l.Get(path)
+	return symlinktree.Entry{Path: path, Value: text}, ok
+}
 
 // leavesNothing waits until no node has a snapshot or a digest file of verify.
 func leavesNothing(c *rig.Cluster) {

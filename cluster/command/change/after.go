@@ -3,13 +3,12 @@ package change
 import (
 	"slices"
 
-	"mars/cluster/status"
 	"mars/symlinktree"
 )
 
 // After returns the tree as it will be when a batch has been applied. Only changes of the values of links count, and
 // List does not show new links.
-func After(t status.Tree, batch ...Op) status.Tree {
+func After(t symlinktree.Reader, batch ...Op) symlinktree.Reader {
 	values := make(map[string]string)
 	for _, o := range batch {
 		switch o.Kind {
@@ -24,12 +23,12 @@ func After(t status.Tree, batch ...Op) status.Tree {
 
 // changed is a tree with other values of some links. Their stamps stay.
 type changed struct {
-	status.Tree
+	symlinktree.Reader
 	values map[string]string // by path
 }
 
 func (c changed) Entry(path string) (symlinktree.Entry, bool) {
-	e, ok := c.Tree.Entry(path)
+	e, ok := c.Reader.Entry(path)
 	if v, changed := c.values[path]; changed {
 		e.Path = path
 		e.Value = v
@@ -46,7 +45,7 @@ func (c changed) Get(path string) (string, bool) {
 }
 
 func (c changed) List(dir string) []symlinktree.Entry {
-	list := slices.Clone(c.Tree.List(dir))
+	list := slices.Clone(c.Reader.List(dir))
 	for i, e := range list {
 		list[i], _ = c.Entry(e.Path)
 	}

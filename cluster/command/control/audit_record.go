@@ -12,8 +12,8 @@ import (
 	"mars/internal/storage/eventlog"
 )
 
-// This part of the package records the commands that change something in the event log, whether marsadm or the Go library runs
-// them. It reports no error: a command never fails because it could not be recorded, and marsd reports the gap.
+// The code in audit*.go records the commands that change something in the event log, whether marsadm or the Go library
+// runs them. It reports no error: a command never fails because it could not be recorded, and marsd reports the gap.
 
 // AuditedCommand describes what is recorded.
 type AuditedCommand struct {

@@ -12,7 +12,7 @@ import (
 // 0.8. So combine it with the condition that is-attached is 0.
 func (s *Session) DiskClosed(host string) LinkIs {
 	closed := schema.DiskClosed.Of(s.Res, host)
-	return LinkIs{closed.Path, func(t schema.Getter) bool {
+	return LinkIs{closed.Path, func(t schema.Reader) bool {
 		s.rescan(s.Res.Dir(), schema.TodoDir.Of(s.Res, host).Path, schema.HostStatusDir.Of(host).Path)
 		return closed.Get(t) >= schema.Attach.Of(s.Res, host).Read(s.Tree).Stamp || !s.confirmsClosing(host)
 	}}

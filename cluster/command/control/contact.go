@@ -7,7 +7,6 @@ import (
 	"mars/cluster/command/change"
 	"mars/cluster/command/rules"
 	"mars/cluster/model/trust"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -38,7 +37,7 @@ func (s *Session) Unreachable() Unreachable {
 
 // unreachableOf computes the result of Unreachable. marsd may not have heard some of the unreachable peers since its
 // start.
-func unreachableOf(t status.Tree, peers, silent, unheard []string) Unreachable {
+func unreachableOf(t symlinktree.Reader, peers, silent, unheard []string) Unreachable {
 	if len(silent) == 0 {
 		return Unreachable{}
 	}

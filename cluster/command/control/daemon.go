@@ -12,12 +12,13 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
+	"mars/symlinktree"
 )
 
 // Contact returns when marsd of a host was last heard here.
-func (s *Session) Contact(t status.Tree, host string) status.Contact {
+func (s *Session) Contact(t symlinktree.Reader, host string) status.Contact {
 	c := status.Context{Tree: t, Node: s.Node, Now: s.Tree.Clock().Now(), Real: s.Env.Now(), LinkAge: s.ages().OfLink,
-		Daemon: DaemonOf(s.Tree.Root())}
+		Daemon: daemonOf(s.Tree.Root())}
 	return c.Contact(host)
 }
 
@@ -138,6 +139,6 @@ func (s *Session) FindHost(ctx context.Context) (runs bool, err error) {
 
 // daemonLocks reports whether a marsd holds the lock of the tree.
 func (s *Session) daemonLocks() bool {
-	d := DaemonOf(s.Tree.Root())
+	d := daemonOf(s.Tree.Root())
 	return d != nil && d.Locked
 }

@@ -11,8 +11,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package tells whether a command changes something, and says in a few sentences what. It compares the first and
-// the last value of each link, so a switch that is turned off and on again is no change.
+// The code in effect*.go tells whether a command changes something, and says in a few sentences what. It compares the
+// first and the last value of each link, so a switch that is turned off and on again is no change.
 
 // ChangeSet collects the changes of one command, or those that its dry run leaves out. A nil ChangeSet collects
 // nothing.
@@ -58,7 +58,7 @@ func (j *ChangeSet) update(do func()) {
 }
 
 // Record adds a batch before it is applied to t.
-func (j *ChangeSet) Record(t schema.Getter, batch []change.Op) {
+func (j *ChangeSet) Record(t schema.Reader, batch []change.Op) {
 	j.update(func() {
 		if j.byPath == nil {
 			j.byPath = make(map[string]*edit)
@@ -76,7 +76,7 @@ func (j *ChangeSet) Record(t schema.Getter, batch []change.Op) {
 	})
 }
 
-func editOf(t schema.Getter, o change.Op) *edit {
+func editOf(t schema.Reader, o change.Op) *edit {
 	e := &edit{Place: schema.Find(o.Path), path: o.Path}
 	e.before, _ = t.Get(o.Path)
 	switch {

@@ -7,15 +7,15 @@ import (
 	"strings"
 
 	"mars/cluster/model/setting"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 // Sentences returns the effects of a dry run on t. Each one continues the word "would".
-func (j *ChangeSet) Sentences(t status.Tree) []string {
+func (j *ChangeSet) Sentences(t symlinktree.Reader) []string {
 	list, edits := j.Effects(t), j.unsummarized()
 	switch {
 	case len(list) > 0 || j.stated:
@@ -29,7 +29,7 @@ func (j *ChangeSet) Sentences(t status.Tree) []string {
 }
 
 // Effects returns the changes that have a sentence of their own. The list can be empty although links have changed.
-func (j *ChangeSet) Effects(t status.Tree) []string {
+func (j *ChangeSet) Effects(t symlinktree.Reader) []string {
 	list := lists.Map(j.summaries, func(s summary) string { return s.text })
 	edits := j.unsummarized()
 	wholes := lists.Filter(edits, func(e *edit) bool { return e.endsResource() || e.endsMember() })
@@ -104,7 +104,7 @@ var verifyWordings = map[schema.VerifyMode]string{
 }
 
 // sentences returns none for a link that only serves another one.
-func (e *edit) sentences(t status.Tree) []string {
+func (e *edit) sentences(t symlinktree.Reader) []string {
 	one := func(format string, args ...any) []string { return []string{fmt.Sprintf(format, args...)} }
 	if w, ok := wordings[e.Row]; ok {
 		text := w.on
@@ -141,7 +141,7 @@ func (e *edit) sentences(t status.Tree) []string {
 			return one("delete disks of %s in the pool %s on %s", e.Res, v.Pool, v.Host)
 		case schema.OrderedDisk:
 			if v.Start == 0 { // else the volume is new, and has its own sentence
-				return one("enlarge %s and its pool disks to %s, which cannot be undone", volume.DeviceName(e.Res, v.Volume), status.SizeText(v.Size))
+				return one("enlarge %s and its pool disks to %s, which cannot be undone", volume.DeviceName(e.Res, v.Volume), wording.SizeText(v.Size))
 			}
 		case schema.VerifyOrder:
 			return one(verifyWordings[v.Mode], e.Res)
@@ -153,7 +153,7 @@ func (e *edit) sentences(t status.Tree) []string {
 }
 
 // asSetting returns "" if the link is no setting.
-func (e *edit) asSetting(t status.Tree) string {
+func (e *edit) asSetting(t symlinktree.Reader) string {
 	v, ok := setting.Describe(t, symlinktree.Entry{Path: e.path, Value: cmp.Or(e.after, e.before)})
 	if !ok {
 		return ""
@@ -177,11 +177,11 @@ func (e *edit) asSetting(t status.Tree) string {
 
 func volumeChanges(r symlinktree.Resource, before, after volume.Layout) (list []string) {
 	for _, v := range after.Volumes() {
-		name, size := volume.DeviceName(r, v.Name), status.SizeText(v.Size)
+		name, size := volume.DeviceName(r, v.Name), wording.SizeText(v.Size)
 		if old, exists := before.Find(v.Name); !exists {
 			list = append(list, fmt.Sprintf("add the volume %s of %s", name, size))
 		} else if old.Size < v.Size {
-			list = append(list, fmt.Sprintf("enlarge %s from %s to %s, which cannot be undone", name, status.SizeText(old.Size), size))
+			list = append(list, fmt.Sprintf("enlarge %s from %s to %s, which cannot be undone", name, wording.SizeText(old.Size), size))
 		}
 	}
 	for _, v := range before.Volumes() {

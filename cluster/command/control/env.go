@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"syscall"
 	"time"
@@ -23,7 +24,6 @@ import (
 	"mars/device"
 	"mars/device/kernel"
 	"mars/internal/format/conf"
-	"mars/internal/sys/defaults"
 	"mars/internal/sys/vfs"
 	"mars/symlinktree"
 )
@@ -59,7 +59,7 @@ type Env struct {
 	BlockSize func(path string) (int64, error)
 	// DiskEmpty reports whether a backing disk has zeros at its beginning and at samples of the rest.
 	DiskEmpty func(path string) (bool, error)
-	// DiskPresent reports whether a path is a usable backing disk.
+	// diskPresent reports whether a path is a usable backing disk.
 	DiskPresent func(path string) bool
 	Mounts      func() []status.Mount
 	Resolve     func(path string) string
@@ -77,9 +77,9 @@ type Env struct {
 func (e Env) WithDefaults() Env {
 	real := Env{
 		Getenv: getenv, Hostname: os.Hostname, Now: time.Now, Clock: time.Now, BlockGrace: time.Second, Poll: 20 * time.Millisecond,
-		FS: vfs.OS, IsMountPoint: isMountPoint, Mounts: MountsOf, Resolve: ResolveDisk, SyncAll: unix.Sync,
+		FS: vfs.OS, IsMountPoint: isMountPoint, Mounts: mountsOf, Resolve: ResolveDisk, SyncAll: unix.Sync,
 		Addresses: interfaceAddresses, Lookup: net.DefaultResolver.LookupHost, Dial: new(net.Dialer).DialContext,
-		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskPresent: DiskPresent, WorksInMount: worksInMount,
+		DiskSize: DiskSize, BlockSize: kernel.DiskBlockSize, DiskPresent: diskPresent, WorksInMount: worksInMount,
 	}
 	real.DiskEmpty = func(path string) (bool, error) { return diskEmpty(cmp.Or(e.FS, vfs.OS), path) }
 	if e.Getenv == nil { // else the caller describes another machine
@@ -88,7 +88,18 @@ func (e Env) WithDefaults() Env {
 	if e.DiskSize != nil { // there are no real disks
 		real.BlockSize = func(string) (int64, error) { return symlinktree.DefaultBlockSize, nil }
 	}
-	return defaults.Fill(e, real)
+	return e.or(real)
+}
+
+// or returns e with the values of other in the fields that are zero. cmp.Or cannot do that for functions.
+func (e Env) or(other Env) Env {
+	own := reflect.ValueOf(&e).Elem()
+	for i := range own.NumField() {
+		if field := own.Field(i); field.IsZero() {
+			field.Set(reflect.ValueOf(other).Field(i))
+		}
+	}
+	return e
 }
 
 // isMountPoint reports whether a filesystem is mounted at path: it is on another device than its parent, is its own
@@ -104,7 +115,7 @@ func isMountPoint(path string) (bool, error) {
 	if here.Dev != parent.Dev || here.Ino == parent.Ino {
 		return true, nil
 	}
-	for _, m := range MountsOf() {
+	for _, m := range mountsOf() {
 		if m.Point == filepath.Clean(path) {
 			return true, nil
 		}

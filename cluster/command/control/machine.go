@@ -21,8 +21,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package reads what reports need from this machine beside the tree: the lock of marsd, logfiles, disks and
-// mounts.
+// The code in machine*.go reads what reports need from this machine beside the tree: the lock of marsd, logfiles, disks
+// and mounts.
 
 // StatusContext returns what a report of node is made from, with the limits of marsadm. It is a snapshot: make a new one for
 // each report.
@@ -36,15 +36,15 @@ func StatusContext(tree *symlinktree.Tree, node string) *status.Context {
 		FreeSpace:   func() (free, total int64, err error) { return vfs.OS.FreeSpace(tree.Root()) },
 		Logs:        files.Once(),
 		Written:     files.Written,
-		DiskPresent: DiskPresent,
-		Mounts:      sync.OnceValue(MountsOf),
+		DiskPresent: diskPresent,
+		Mounts:      sync.OnceValue(mountsOf),
 		Resolve:     ResolveDisk,
 	}
 }
 
-// DaemonOf reads the lock file of marsd below root: whether marsd runs, and what it has measured. It returns nil without
+// daemonOf reads the lock file of marsd below root: whether marsd runs, and what it has measured. It returns nil without
 // a lock file. A marsd that starts just then finds the lock taken, and tries again.
-func DaemonOf(root string) *status.Daemon { return daemonAt(root, linux.Uptime()) }
+func daemonOf(root string) *status.Daemon { return daemonAt(root, linux.Uptime()) }
 
 func daemonAt(root string, reading time.Duration) *status.Daemon {
 	f, err := os.Open(filepath.Join(root, symlinktree.DaemonLock))
@@ -112,8 +112,8 @@ func ResolveDisk(path string) string {
 	return real
 }
 
-// MountsOf reads the mount table of this process.
-func MountsOf() []status.Mount {
+// mountsOf reads the mount table of this process.
+func mountsOf() []status.Mount {
 	table, _ := linux.ReadMounts(linux.OwnMounts)
 	var out []status.Mount
 	for _, m := range table {
@@ -128,8 +128,8 @@ var diskDirs sync.Map
 // statLimit is how long a report waits for the file system of a disk.
 const statLimit = 2 * time.Second
 
-// DiskPresent reports whether path is a block device or a regular file. A path that does not answer counts as present.
-func DiskPresent(path string) bool {
+// diskPresent reports whether path is a block device or a regular file. A path that does not answer counts as present.
+func diskPresent(path string) bool {
 	var st fs.FileInfo
 	var err error
 	guard, _ := diskDirs.LoadOrStore(filepath.Dir(path), new(wait.CallTimeout))

@@ -18,7 +18,7 @@ func treeFault(root string, d *status.Daemon) message.Message {
 	if m := d.Measured; d.Locked && m != nil && m.Age <= status.FreshAge/2 {
 		return m.TreeFault
 	}
-	if readOnly(MountsOf(), ResolveDisk(root)) {
+	if readOnly(mountsOf(), ResolveDisk(root)) {
 		return message.DescribeTreeFault(vfs.OS, root, syscall.EROFS)
 	}
 	if used, _ := vfs.UsedInodes(vfs.OS, root); used == 100 {

@@ -67,7 +67,7 @@ type peerNews struct {
 	answered, answerStamp symlinktree.Stamp // value and stamp of that link
 }
 
-func newsOf(t status.Tree, host string) peerNews {
+func newsOf(t symlinktree.Reader, host string) peerNews {
 	s := peerNews{beat: schema.Time.Of(host).Get(t)}
 	if answered := schema.Answered.Of(host).Read(t); answered.State != schema.Missing {
 		s.answers = true
@@ -114,7 +114,7 @@ func answerGrace(silence status.Silence, unreachable bool, waited time.Duration)
 // mayStillAnswer reports whether it is too early to believe the links that say that a peer is dead. It leaves half of
 // the timeout to the command.
 func (s *Session) mayStillAnswer(peer string, unreachable bool) bool {
-	silence, _ := silenceOf(DaemonOf(s.Tree.Root()), peer)
+	silence, _ := silenceOf(daemonOf(s.Tree.Root()), peer)
 	waited := s.Env.Clock().Sub(s.begin)
 	return waited < min(answerGrace(silence, unreachable, waited), s.Timeout/2)
 }
@@ -122,17 +122,17 @@ func (s *Session) mayStillAnswer(peer string, unreachable bool) bool {
 // WaitCluster asks all peers of a resource, or of the cluster, for changes, and waits until each has answered or is
 // known to be dead. It returns the dead ones. With ExchangeTrees it asks for their whole trees.
 func (s *Session) WaitCluster(ctx context.Context, res string, code int) (dead []string, err error) {
-	return s.askAll(ctx, func(t status.Tree) []string { return rules.PeersOf(t, res, s.Node) }, res, code)
+	return s.askAll(ctx, func(t symlinktree.Reader) []string { return rules.PeersOf(t, res, s.Node) }, res, code)
 }
 
 // Ask asks the given hosts for changes, and waits until each has answered or is known to be dead. This node can be one
 // of them.
 func (s *Session) Ask(ctx context.Context, hosts []string, res string, code int) (dead []string, err error) {
-	return s.askAll(ctx, func(status.Tree) []string { return hosts }, res, code)
+	return s.askAll(ctx, func(symlinktree.Reader) []string { return hosts }, res, code)
 }
 
 // askAll asks the hosts that peersIn returns. It calls peersIn for each new tree, because new peers can become known.
-func (s *Session) askAll(ctx context.Context, peersIn func(status.Tree) []string, res string, code int) (dead []string, err error) {
+func (s *Session) askAll(ctx context.Context, peersIn func(symlinktree.Reader) []string, res string, code int) (dead []string, err error) {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return nil, err
 	}

@@ -99,7 +99,7 @@ func (s *Session) Explain(err error, keys ...string) error {
 }
 
 // Reasons returns the texts of the messages with these keys that marsd has published.
-func (s *Session) Reasons(t status.Tree, keys []string) (texts []string) {
+func (s *Session) Reasons(t symlinktree.Reader, keys []string) (texts []string) {
 	for _, k := range keys {
 		if text := schema.Message.Of(s.Res, s.Host, k).Get(t).Text; text != "" {
 			texts = append(texts, text)
@@ -163,17 +163,17 @@ func (s *Session) rescan(dirs ...string) {
 // LinkIs is a condition on the value of one link.
 type LinkIs struct {
 	Path string
-	Met  func(schema.Getter) bool
+	Met  func(schema.Reader) bool
 }
 
 // Reads returns the condition that Link.Get returns v. So a missing link counts as the zero value.
 func Reads[T comparable](link *schema.Link[T], v T) LinkIs {
-	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) == v }}
+	return LinkIs{link.Path, func(t schema.Reader) bool { return link.Get(t) == v }}
 }
 
 // Differs returns the opposite of Reads.
 func Differs[T comparable](link *schema.Link[T], v T) LinkIs {
-	return LinkIs{link.Path, func(t schema.Getter) bool { return link.Get(t) != v }}
+	return LinkIs{link.Path, func(t schema.Reader) bool { return link.Get(t) != v }}
 }
 
 // AwaitLinks waits until all links have their values.
@@ -186,7 +186,7 @@ func (s *Session) AwaitLinks(ctx context.Context, what string, links ...LinkIs) 
 }
 
 // Unmet returns the links that do not have their value.
-func Unmet(t status.Tree, links []LinkIs) string {
+func Unmet(t symlinktree.Reader, links []LinkIs) string {
 	var missing []string
 	for _, l := range links {
 		if !l.Met(t) {

@@ -208,7 +208,7 @@ func RevokeKey(s *control.Session, host string) error {
 	for _, res := range status.ResourcesOf(s.Tree, host) {
 		member := s.For(res)
 		member.Host = host
-		WarnStopsConfirming(member, batch)
+		warnStopsConfirming(member, batch)
 	}
 	if err := exclude(s, host); err != nil {
 		return err

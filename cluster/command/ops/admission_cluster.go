@@ -20,7 +20,8 @@ import (
 	"mars/transport"
 )
 
-// This part of the package has the commands about the nodes of a cluster: joining, leaving, merging, keys and the secret.
+// The code in admission*.go has the commands about the nodes of a cluster: joining, leaving, merging, keys and the
+// secret.
 
 // CreateCluster makes a new cluster of this one node. address may be empty. With invitedOnly, each further node needs a
 // token.
@@ -122,7 +123,7 @@ func JoinCluster(ctx context.Context, s *control.Session, peer, peerAddress, add
 	if err := finishJoin(ctx, s, in); err != nil {
 		return err
 	}
-	WarnIfNotCalled(ctx, s, in.Peer)
+	warnIfNotCalled(ctx, s, in.Peer)
 	if address == "" {
 		s.Inform("the other nodes call %s at %s; if that is wrong: marsadm lowlevel-set-host-ip %[1]s ADDRESS", in.Host, in.IP)
 	}
@@ -200,7 +201,7 @@ func sameAddress(a, b string) bool {
 const refusalGrace = 4 * time.Second
 
 // joinRefused returns an error if the join cannot work before the operator changes something.
-func joinRefused(s *control.Session, t status.Tree, in rules.JoinInput, reason message.Reason) error {
+func joinRefused(s *control.Session, t symlinktree.Reader, in rules.JoinInput, reason message.Reason) error {
 	const again = ", and run the same command again; to cancel: marsadm leave-cluster"
 	addr := schema.Address.Of(in.Peer).Get(t)
 	switch connection := reason.Code; {
@@ -270,7 +271,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 	// With --force: the host must not stay a member of resources, because the others would keep their logs for it.
 	resources := status.ResourcesOf(s.Tree, s.Host)
 	for _, r := range resources {
-		if err := CheckSilent(s.For(r), begun); err != nil {
+		if err := checkSilent(s.For(r), begun); err != nil {
 			return err
 		}
 	}
@@ -283,7 +284,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 		}
 	}
 	for _, r := range resources {
-		if err := RemoveMember(ctx, s.For(r)); err != nil {
+		if err := removeMember(ctx, s.For(r)); err != nil {
 			return err
 		}
 		s.Units.Remove(ctx, s.For(r))
@@ -296,7 +297,7 @@ func LeaveCluster(ctx context.Context, s *control.Session) error {
 	if err := s.Apply(batch); err != nil {
 		return err
 	}
-	ctx, cancel := s.Within(ctx, LeaveGrace)
+	ctx, cancel := s.Within(ctx, leaveGrace)
 	defer cancel()
 	if _, err := s.WaitCluster(ctx, "", control.ExchangeChanges); err != nil {
 		s.Warn("%s has left, but not every peer has confirmed it yet: %v", s.Host, err)

@@ -16,7 +16,7 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// This part of the package has the commands about archives. Those that write ask marsd; those that read need no tree.
+// The code in archive*.go has the commands about archives. Those that write ask marsd; those that read need no tree.
 
 // ArchiveTarget is a backup target with its options, as the user has typed them.
 type ArchiveTarget struct {

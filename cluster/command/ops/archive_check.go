@@ -10,8 +10,8 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/model/job"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/storage/archive"
 )
 
@@ -78,7 +78,7 @@ func checkEach(ctx context.Context, s *control.Session, src RestoreSource, read 
 			return refusal.New("when verify finds the copies equal, run backup or archive wait", "the newest recovery point is not intact: %s", doubt)
 		case lostBytes > 0:
 			return refusal.New("the next image has them if they are repaired or written; restore --salvage gives the rest",
-				"the newest image lacks %s that no member could read", status.SizeText(lostBytes))
+				"the newest image lacks %s that no member could read", wording.SizeText(lostBytes))
 		case len(foreign) > 0:
 			return refusal.Incomplete.New("check each --branch with its own key",
 				"%d objects have no fault, but these branches were not checked: %s", checked.Objects, strings.Join(foreign, ", "))
@@ -86,9 +86,9 @@ func checkEach(ctx context.Context, s *control.Session, src RestoreSource, read 
 			s.Inform("%s: all %d objects are present and have intact headers; --read checks their data, too", a.Resource(), checked.Objects)
 		case !a.Decrypts():
 			s.Inform("%s: all %d objects have right checksums, %s; only the restore key proves that they can be decrypted",
-				a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
+				a.Resource(), checked.Objects, wording.SizeText(checked.Bytes))
 		default:
-			s.Inform("%s: all %d objects are intact, %s", a.Resource(), checked.Objects, status.SizeText(checked.Bytes))
+			s.Inform("%s: all %d objects are intact, %s", a.Resource(), checked.Objects, wording.SizeText(checked.Bytes))
 		}
 		return nil
 	})

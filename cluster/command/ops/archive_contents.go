@@ -32,8 +32,8 @@ type StoredResource struct {
 	LastListed time.Time // with OtherKey: the time of the last recovery point, by the names of the objects
 }
 
-// ArchiveContents lists a backup target.
-func ArchiveContents(ctx context.Context, s *control.Session, src RestoreSource) (list []StoredResource, err error) {
+// archiveContents lists a backup target.
+func archiveContents(ctx context.Context, s *control.Session, src RestoreSource) (list []StoredResource, err error) {
 	err = src.walk(ctx, s, false, func(a *archive.Archive, _ string, _ archive.Access) error {
 		settings, end, err := a.Settings(ctx)
 		c := StoredResource{Resource: a.Resource(), Dir: a.Dir, Settings: settings, Deleted: end == archive.Deleted, Off: end == archive.SwitchedOff, Err: err}
@@ -58,12 +58,12 @@ func ArchiveContents(ctx context.Context, s *control.Session, src RestoreSource)
 	return list, err
 }
 
-// lookTimeout limits each step of WithData, because a target that hangs must not hold up a creation.
+// lookTimeout limits each step of withData, because a target that hangs must not hold up a creation.
 const lookTimeout = 15 * time.Second
 
-// WithData returns those of the given resources for which a named backup target of this node has data, from any
+// withData returns those of the given resources for which a named backup target of this node has data, from any
 // cluster. A directory that cannot be read counts. It needs no restore key.
-func WithData(ctx context.Context, s *control.Session, target string, resources []string) (found []string, err error) {
+func withData(ctx context.Context, s *control.Session, target string, resources []string) (found []string, err error) {
 	if !slices.Contains(targetsOf(s).Names(), target) {
 		return nil, errNoTarget(s, target)
 	}

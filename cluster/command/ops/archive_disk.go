@@ -29,7 +29,7 @@ func (d *disk) isDevice() bool { return d.info != nil && d.info.Mode().Type() ==
 
 // check refuses a disk that is in use or too small, and with empty one that has data. It changes nothing.
 func (d *disk) check(s *control.Session, empty bool) (err error) {
-	if d.info, err = os.Stat(d.path); errors.Is(err, fs.ErrNotExist) && !IsInDev(d.path) {
+	if d.info, err = os.Stat(d.path); errors.Is(err, fs.ErrNotExist) && !isInDev(d.path) {
 		_, err = os.Stat(filepath.Dir(d.path))
 		return err
 	} else if err != nil {

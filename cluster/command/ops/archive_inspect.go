@@ -10,9 +10,9 @@ import (
 
 	"mars/cluster/command/control"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/storage/archive"
 	"mars/internal/storage/archive/store"
 	"mars/internal/sys/lists"
@@ -88,7 +88,7 @@ func ListArchive(ctx context.Context, s *control.Session, src RestoreSource) ([]
 		for _, span := range spans {
 			report, err := reportSpan(ctx, span, facts[span.Chain])
 			if report.LostBytes > 0 {
-				s.Warn("the image of %s lacks %s that no member could read", timeText(s, span.From.Time), status.SizeText(report.LostBytes))
+				s.Warn("the image of %s lacks %s that no member could read", timeText(s, span.From.Time), wording.SizeText(report.LostBytes))
 			}
 			l.Spans = append(l.Spans, report)
 			failed = cmp.Or(failed, err)
@@ -140,7 +140,7 @@ func PruneArchive(ctx context.Context, s *control.Session, src RestoreSource, p 
 			"stay, because they have sectors that the newest image lacks"}
 		for i, amount := range []archive.Amount{result.Deleted, result.Announced, result.Locked, result.Spared} {
 			if amount.Objects > 0 {
-				say("%s: %d objects with %s %s", a.Resource(), amount.Objects, status.SizeText(amount.Bytes), texts[i])
+				say("%s: %d objects with %s %s", a.Resource(), amount.Objects, wording.SizeText(amount.Bytes), texts[i])
 			}
 		}
 		if err == nil && result == (archive.Pruned{}) {

@@ -15,9 +15,9 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// This part of the package finds the markers of unfinished restores, so that commands can warn of a disk that is only
-// partly restored. A marker is a file beside each disk of a restore, or for a device in the cache directory. Package
-// archiveops writes them.
+// This file finds the markers of unfinished restores, so that commands can warn of a disk that is only partly restored.
+// A marker is a file beside each disk of a restore, or for a device in the cache directory. The code in archive*.go writes
+// them.
 
 // RestoreMarker is what a marker has, as JSON.
 type RestoreMarker struct {
@@ -29,8 +29,8 @@ type RestoreMarker struct {
 // maxSize is the size of the largest marker, in bytes.
 const maxSize = 64 << 10
 
-// ReadRestoreMarker returns the content of a marker. One that cannot be read has none.
-func ReadRestoreMarker(path string) (c RestoreMarker) {
+// readRestoreMarker returns the content of a marker. One that cannot be read has none.
+func readRestoreMarker(path string) (c RestoreMarker) {
 	text, err := vfs.ReadFile(vfs.OS, path, maxSize)
 	if err != nil || json.Unmarshal(text, &c) != nil {
 		return RestoreMarker{}
@@ -38,21 +38,21 @@ func ReadRestoreMarker(path string) (c RestoreMarker) {
 	return c
 }
 
-// FindRestoreMarker returns the path of a marker that names a disk; "" if there is none. The disk can have another name by now.
-func FindRestoreMarker(disk string) string {
+// findRestoreMarker returns the path of a marker that names a disk; "" if there is none. The disk can have another name by now.
+func findRestoreMarker(disk string) string {
 	resolved, err := filepath.EvalSymlinks(disk)
 	if err != nil {
 		return ""
 	}
-	if IsInDev(disk) && ReadRestoreMarker(RestoreMarkerPath(disk)).Command != "" { // its identity can change with a boot
-		return RestoreMarkerPath(disk)
+	if isInDev(disk) && readRestoreMarker(restoreMarkerPath(disk)).Command != "" { // its identity can change with a boot
+		return restoreMarkerPath(disk)
 	}
-	identity := DiskIdentityOf(disk)
-	for _, dir := range slices.Compact([]string{filepath.Dir(RestoreMarkerPath(disk)), filepath.Dir(RestoreMarkerPath(resolved))}) {
+	identity := diskIdentityOf(disk)
+	for _, dir := range slices.Compact([]string{filepath.Dir(restoreMarkerPath(disk)), filepath.Dir(restoreMarkerPath(resolved))}) {
 		entries, _ := os.ReadDir(dir) // the cache directory exists only after a restore
 		for _, e := range entries {
 			path := filepath.Join(dir, e.Name())
-			if strings.HasSuffix(path, suffix) && slices.Contains(strings.Split(ReadRestoreMarker(path).Owner, ","), identity) {
+			if strings.HasSuffix(path, suffix) && slices.Contains(strings.Split(readRestoreMarker(path).Owner, ","), identity) {
 				return path
 			}
 		}
@@ -60,25 +60,25 @@ func FindRestoreMarker(disk string) string {
 	return ""
 }
 
-// RestoreMarkerPath returns the path of the marker for a disk.
-func RestoreMarkerPath(disk string) string {
-	if IsInDev(disk) {
-		return RestoreCachePath(disk)
+// restoreMarkerPath returns the path of the marker for a disk.
+func restoreMarkerPath(disk string) string {
+	if isInDev(disk) {
+		return restoreCachePath(disk)
 	}
 	return disk + suffix
 }
 
-// RestoreCachePath returns the path of the marker for something that has no directory of its own.
-func RestoreCachePath(name string) string {
+// restoreCachePath returns the path of the marker for something that has no directory of its own.
+func restoreCachePath(name string) string {
 	dir, _ := os.UserCacheDir() // without a home there is none
 	return filepath.Join(cmp.Or(dir, "/var/cache"), "marsadm", url.PathEscape(name)+suffix)
 }
 
 const suffix = ".restoring"
 
-// DiskIdentityOf distinguishes a disk from a later one at the same path; "" if there is none. A device without a lasting
+// diskIdentityOf distinguishes a disk from a later one at the same path; "" if there is none. A device without a lasting
 // name is another one after each boot.
-func DiskIdentityOf(path string) string {
+func diskIdentityOf(path string) string {
 	var st unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_BTIME, &st) != nil {
 		return ""
@@ -99,7 +99,7 @@ func DiskIdentityOf(path string) string {
 	return dir + read("/proc/sys/kernel/random/boot_id", dir+"diskseq", dir+"../diskseq", dir+"start")
 }
 
-// IsInDev reports whether a path is meant as a device. A file there would fill the memory.
-func IsInDev(path string) bool {
+// isInDev reports whether a path is meant as a device. A file there would fill the memory.
+func isInDev(path string) bool {
 	return strings.HasPrefix(path, "/dev/") && !strings.HasPrefix(path, "/dev/shm/")
 }

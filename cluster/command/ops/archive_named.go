@@ -80,8 +80,8 @@ func (t ArchiveTarget) Named(s *control.Session) (archive.Named, error) {
 	return n, nil
 }
 
-// SetNamedTarget sets the archive of this member to the values of the desired state.
-func SetNamedTarget(ctx context.Context, s *control.Session, w schema.ArchiveWish, c job.ArchiveChoices) error {
+// setNamedTarget sets the archive of this member to the values of the desired state.
+func setNamedTarget(ctx context.Context, s *control.Session, w schema.ArchiveWish, c job.ArchiveChoices) error {
 	if !slices.Contains(targetsOf(s).Names(), w.Target) {
 		return errNoTarget(s, w.Target)
 	}
@@ -175,8 +175,8 @@ func removeTarget(s *control.Session, name string, users []string) error {
 	return nil
 }
 
-// TargetHasKey reports whether this node has a named target with a key.
-func TargetHasKey(s *control.Session, target string) bool {
+// targetHasKey reports whether this node has a named target with a key.
+func targetHasKey(s *control.Session, target string) bool {
 	named, err := targetsOf(s).Read(target)
 	return err == nil && named.Key != ""
 }

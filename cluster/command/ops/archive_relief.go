@@ -18,8 +18,8 @@ import (
 // Before the writer of an archive of the desired state goes away, another member begins that archive with its own named
 // backup target. No secret passes between the two, so any node can request this.
 
-// WritesByPolicy reports whether one of some hosts writes the archive of the desired state, or is about to begin it.
-func WritesByPolicy(s *control.Session, hosts ...string) bool {
+// writesByPolicy reports whether one of some hosts writes the archive of the desired state, or is about to begin it.
+func writesByPolicy(s *control.Session, hosts ...string) bool {
 	if !policy.Wanted(s.Tree, s.Res).Has(policy.Archive) {
 		return false
 	}
@@ -28,8 +28,8 @@ func WritesByPolicy(s *control.Session, hosts ...string) bool {
 	return slices.ContainsFunc(res.Keepers(policy.Archive), isNamed) || slices.Contains(hosts, res.Choose(policy.Archive))
 }
 
-// JudgeWithoutArchive tells whether the archive setting is still satisfied when some hosts have gone.
-func JudgeWithoutArchive(s *control.Session, gone []string) setting.Judgment {
+// judgeWithoutArchive tells whether the archive setting is still satisfied when some hosts have gone.
+func judgeWithoutArchive(s *control.Session, gone []string) setting.Judgment {
 	c := s.Status()
 	res := rules.ReadPolicies(c)
 	for _, host := range gone {
@@ -40,29 +40,29 @@ func JudgeWithoutArchive(s *control.Session, gone []string) setting.Judgment {
 	return res.Judge(policy.Archive, func(host string) bool { return slices.Contains(gone, host) || c.Silent(host) })
 }
 
-// AwaitArchiveRelief waits while the archive setting would be pending without some hosts, and returns the last judgment. After
+// awaitArchiveRelief waits while the archive setting would be pending without some hosts, and returns the last judgment. After
 // a problem it allows the time for a further attempt, counted from began.
-func AwaitArchiveRelief(ctx context.Context, s *control.Session, gone []string, began time.Time) (setting.Judgment, error) {
+func awaitArchiveRelief(ctx context.Context, s *control.Session, gone []string, began time.Time) (setting.Judgment, error) {
 	dirs := rules.ResourceDirs(s.Tree, s.Res)
 	for _, host := range symlinktree.Members(s.Tree, s.Res) {
 		dirs = append(dirs, schema.HostStatusDir.Of(host).Path)
 	}
 	lastPending := began
 	err := s.Await(ctx, s.Where(), "another member writes the archive of "+string(s.Res), dirs, func(*symlinktree.Snapshot) (bool, string) {
-		j := JudgeWithoutArchive(s, gone)
+		j := judgeWithoutArchive(s, gone)
 		if j.State == setting.OnItsWay {
 			lastPending = s.Env.Clock()
 		}
 		givenUp := j.Final || s.Env.Clock().Sub(lastPending) > handOverTimeout
 		return j.State == setting.Met || givenUp, j.Cause
 	})
-	return JudgeWithoutArchive(s, gone), err
+	return judgeWithoutArchive(s, gone), err
 }
 
 // canBeRelieved reports whether a member writes the archive of the desired state, and another node could do that.
 func canBeRelieved(s *control.Session, from string) bool {
 	target := policy.Wanted(s.Tree, s.Res).Archive.Target
-	return WritesByPolicy(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
+	return writesByPolicy(s, from) && slices.ContainsFunc(symlinktree.Hosts(s.Tree), func(host string) bool {
 		return host != from && schema.Target.Of(host, target).Exists(s.Tree)
 	})
 }
@@ -75,7 +75,7 @@ func relieve(ctx context.Context, s *control.Session, from, to string) error {
 	if err != nil {
 		return err
 	}
-	j, err := AwaitArchiveRelief(ctx, s, []string{from}, s.Env.Clock())
+	j, err := awaitArchiveRelief(ctx, s, []string{from}, s.Env.Clock())
 	if err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ import (
 func (src RestoreSource) Order(s *control.Session, at, chain string) schema.CloneOrder {
 	return schema.CloneOrder{Source: src.address(s), Moment: src.At, Restore: schema.RestoreOrder{
 		At: at, Chain: chain, Resource: src.Resource, Branch: src.Branch, StoredBefore: src.StoredBefore,
-		KeyFile: LastingPath(src.KeyFile), CredentialsFile: LastingPath(src.CredentialsFile),
+		KeyFile: lastingPath(src.KeyFile), CredentialsFile: lastingPath(src.CredentialsFile),
 	}}
 }
 
@@ -44,13 +44,13 @@ func (t ArchiveTarget) LastingName(s *control.Session) string {
 // maxPath is the length of the longest path in a request.
 const maxPath = 255
 
-// LastingPath returns how a later command can name a file. For a pipe that is a placeholder.
-func LastingPath(path string) string {
+// lastingPath returns how a later command can name a file. For a pipe that is a placeholder.
+func lastingPath(path string) string {
 	if path == "" {
 		return ""
 	}
 	path, _ = filepath.Abs(path) // then Stat fails, too
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || IsInDev(path) || len(path) > maxPath {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || isInDev(path) || len(path) > maxPath {
 		return "FILE"
 	}
 	return path
@@ -79,9 +79,9 @@ func (src RestoreSource) ForResource(ctx context.Context, s *control.Session, us
 	})
 }
 
-// ArchiveContent returns the content of a recovery point. With resumed, and from its second call on, it fetches only what the
+// archiveContent returns the content of a recovery point. With resumed, and from its second call on, it fetches only what the
 // resource lacks.
-func ArchiveContent(p *archive.Place, resumed bool) FeedContent {
+func archiveContent(p *archive.Place, resumed bool) feedContent {
 	return func(ctx context.Context, c *job.FeedClient) error {
 		defer func() { resumed = true }()
 		disks := make(map[string]archive.Disk)
@@ -98,7 +98,7 @@ func ArchiveContent(p *archive.Place, resumed bool) FeedContent {
 func (src RestoreSource) Unfinished(s *control.Session) (schema.CloneOrder, error) {
 	order, recorded := schema.CloneOf(s.Tree, s.Res)
 	meant := src
-	m, marked := resume(RestoreCachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
+	m, marked := resume(restoreCachePath(s.Tree.Root()+"/"+string(s.Res)), src.address(s), &meant, schema.UUID.Get(s.Tree))
 	if !marked || m.Owner != schema.Placed.Of(s.Res).Get(s.Tree).Creator {
 		return order, nil
 	}

@@ -16,8 +16,8 @@ import (
 
 	"mars/cluster/command/control"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/storage/archive"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
@@ -42,7 +42,7 @@ func resume(path, target string, src *RestoreSource, destination any) (m marker,
 	info, err := os.Stat(path)
 	recent := err == nil && time.Since(info.ModTime()) < markerLife
 	if recent {
-		m.RestoreMarker = ReadRestoreMarker(path)
+		m.RestoreMarker = readRestoreMarker(path)
 	}
 	if m.Command == command {
 		src.At = m.At
@@ -122,14 +122,14 @@ func Restore(ctx context.Context, s *control.Session, src RestoreSource, words [
 		return err
 	}
 	typed := src
-	m, resumed := resume(RestoreMarkerPath(paths[volume.First]), src.address(s), &src, paths)
+	m, resumed := resume(restoreMarkerPath(paths[volume.First]), src.address(s), &src, paths)
 	for name, path := range paths {
 		if name != volume.First {
-			m.copies = append(m.copies, RestoreMarkerPath(path))
+			m.copies = append(m.copies, restoreMarkerPath(path))
 		}
 	}
 	identities := func() string {
-		return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), DiskIdentityOf), ",")
+		return strings.Join(lists.Map(slices.Sorted(maps.Values(paths)), diskIdentityOf), ",")
 	}
 	resumed = resumed && m.Owner == identities()
 	if s.Force || !resumed { // the user starts over
@@ -189,7 +189,7 @@ func reportRestore(s *control.Session, p *archive.Place, paths map[string]string
 		}
 	}
 	return refusal.Salvaged.New("these ranges can have zeroes or older data; check the file system before you use it",
-		"salvaged %s, but %s are missing", DescribeSource(s, p), status.SizeText(missing.Bytes()))
+		"salvaged %s, but %s are missing", DescribeSource(s, p), wording.SizeText(missing.Bytes()))
 }
 
 // DefaultBlockSize is that of a resource without set-block-size.

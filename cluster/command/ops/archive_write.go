@@ -20,6 +20,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/storage/archive"
 	"mars/internal/storage/archive/store"
 	"mars/internal/storage/timeline"
@@ -109,21 +110,21 @@ func Backup(ctx context.Context, s *control.Session, t ArchiveTarget, maxAge *ti
 	s.Reached(stored.At)
 	s.Done("%s has %s at %s, %s", name, s.Res, stored.At, timeText(s, stored.Time))
 	if stored.Full != "" {
-		s.Done("stored %s as a full backup, because %s", status.SizeText(stored.Bytes), stored.Full)
+		s.Done("stored %s as a full backup, because %s", wording.SizeText(stored.Bytes), stored.Full)
 	} else {
-		s.Done("stored %s of changes", status.SizeText(stored.Bytes))
+		s.Done("stored %s of changes", wording.SizeText(stored.Bytes))
 	}
 	if t.Full && stored.Full == "" && !s.DryRun {
 		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
 	}
-	WarnChangedSource(s)
+	warnChangedSource(s)
 	var errs []error
 	if stored.HasWrongBlocks {
-		errs = append(errs, WrongBlocksError("the backup"))
+		errs = append(errs, wrongBlocksError("the backup"))
 	}
 	if stored.LostBytes > 0 {
 		errs = append(errs, refusal.Salvaged.New("marsadm why lists the lost ranges; keep the older backups, which can have them",
-			"the backup lacks %s that no member can read, so its restore needs --salvage", status.SizeText(stored.LostBytes)))
+			"the backup lacks %s that no member can read, so its restore needs --salvage", wording.SizeText(stored.LostBytes)))
 	}
 	if damaged := refusal.Join(errs); damaged != nil {
 		_ = reportStale(s.Consenting(), stored) // it only warns, so that the damage decides the exit code
@@ -138,7 +139,7 @@ func reportStale(s *control.Session, stored job.ArchiveResult) error {
 		return nil
 	}
 	stale := fmt.Sprintf("the backup has the position of %s, and can lack later writes: %s", s.Node, stored.Stale)
-	if LagsAsIntended(s) || !MayLackWrites(s) {
+	if lagsAsIntended(s) || !mayLackWrites(s) {
 		s.Warn("%s", stale)
 		return nil
 	}
@@ -263,9 +264,9 @@ func archivers(s *control.Session) []string {
 	return slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Archived.Of(s.Res, m).Get(s.Tree).Keep == 0 })
 }
 
-// CheckArchiveHandOver refuses to move the replica of another node that writes an archive outside of the desired state. Only
+// checkArchiveHandOver refuses to move the replica of another node that writes an archive outside of the desired state. Only
 // that node can pass its credentials on.
-func CheckArchiveHandOver(s *control.Session, from string) error {
+func checkArchiveHandOver(s *control.Session, from string) error {
 	if needsOtherWriter(s, from) && !canBeRelieved(s, from) {
 		a := schema.Archived.Of(s.Res, from).Get(s.Tree)
 		return refusal.New("run the command on "+from+"; --force stops the archive", "only %s itself can hand over its archive in %s", from, a.Target)
@@ -288,15 +289,15 @@ func continued(s *control.Session, from string) bool {
 	})
 }
 
-// HandOverArchive lets the new replica of a move continue the archive of the old one, and waits until their recovery points
+// handOverArchive lets the new replica of a move continue the archive of the old one, and waits until their recovery points
 // overlap.
-func HandOverArchive(ctx context.Context, s *control.Session, from, to string) error {
+func handOverArchive(ctx context.Context, s *control.Session, from, to string) error {
 	old, next := schema.Archived.Of(s.Res, from).Get(s.Tree), schema.Archived.Of(s.Res, to)
 	if needsOtherWriter(s, from) && canBeRelieved(s, from) {
 		return relieve(ctx, s, from, to)
 	}
 	if old.Keep == 0 || from != s.Node || s.Force {
-		return CheckArchiveHandOver(s, from)
+		return checkArchiveHandOver(s, from)
 	}
 	refuse := func(cause string) error {
 		return refusal.New("remove the cause, and repeat the command; --force stops the archive", "%s cannot continue the archive: %s", to, cause)

@@ -17,7 +17,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package has the commands that set up automatic failover.
+// The code in auto*.go has the commands that set up automatic failover.
 
 // SetAutoFailover changes the settings of a resource, and waits until the holder of the primary role has applied them.
 // It always writes the link, because only later failovers count as flapping.
@@ -29,8 +29,8 @@ func SetAutoFailover(ctx context.Context, s *control.Session, c rules.FailoverCh
 	})
 }
 
-// ReplaceHolder sets all options of automatic failover at once. Its caller has just heard all reachable nodes.
-func ReplaceHolder(ctx context.Context, s *control.Session, set schema.FailoverSettings, silent []string) error {
+// replaceHolder sets all options of automatic failover at once. Its caller has just heard all reachable nodes.
+func replaceHolder(ctx context.Context, s *control.Session, set schema.FailoverSettings, silent []string) error {
 	return storeAutoSettings(ctx, s, rules.FailoverChangeTo(set), schema.FailoverSettings{}, func() ([]string, error) { return silent, nil })
 }
 
@@ -61,7 +61,7 @@ func storeAutoSettings(ctx context.Context, s *control.Session, c rules.Failover
 		s.Inform("%s: %s", s.Res, line)
 	}
 	if set.Enabled() {
-		TellUnfollowed(s, s.Res)
+		tellUnfollowed(s, s.Res)
 	}
 	return nil
 }

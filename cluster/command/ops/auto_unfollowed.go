@@ -12,8 +12,8 @@ import (
 	"mars/symlinktree"
 )
 
-// TellUnfollowed names those of the resources whose application would not continue after a failover.
-func TellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
+// tellUnfollowed names those of the resources whose application would not continue after a failover.
+func tellUnfollowed(s *control.Session, resources ...symlinktree.Resource) {
 	t := s.Tree.Snapshot()
 	var names []string
 	for _, r := range resources {

@@ -48,13 +48,13 @@ func SetVoters(ctx context.Context, s *control.Session, nodes []string) error {
 	if err := s.Apply(batch); err != nil || s.NoWait || s.DryRun {
 		return err
 	}
-	replaced := func(t schema.Getter) bool { return !slices.Equal(schema.Voters.Get(t).Nodes, nodes) }
+	replaced := func(t schema.Reader) bool { return !slices.Equal(schema.Voters.Get(t).Nodes, nodes) }
 	err = s.Await(ctx, s.Command+" on "+s.Node, "all voters follow one leader", voterDirs(s), func(t *symlinktree.Snapshot) (bool, string) {
 		q := failover.QuorumOf(t, s.Status().Silent)
 		return q.Settled || replaced(t), describeVoters(t, q)
 	})
 	if err != nil {
-		return WithHint(err, "check that the voters reach each other, and repeat the command")
+		return withHint(err, "check that the voters reach each other, and repeat the command")
 	}
 	if replaced(s.Tree) {
 		return refusal.New("marsadm get-voters", "another command has changed the voters")
@@ -72,7 +72,7 @@ func planVoters(ctx context.Context, s *control.Session, nodes, silent []string)
 		}
 		return planGroup(s, nodes), nil
 	}
-	judge := func(t schema.Getter) failover.Quorum {
+	judge := func(t schema.Reader) failover.Quorum {
 		return failover.QuorumOf(t, func(node string) bool { return slices.Contains(silent, node) || s.Status().Silent(node) })
 	}
 	short, cancel := s.Within(ctx, electionTimeout)
@@ -140,7 +140,7 @@ func voterDirs(s *control.Session) []string {
 }
 
 // describeVoters tells why the voters are not settled.
-func describeVoters(t schema.Getter, q failover.Quorum) string {
+func describeVoters(t schema.Reader, q failover.Quorum) string {
 	for _, node := range q.Missing {
 		if problem := failover.VoterOf(t, node).Problem; problem != "" {
 			return node + " cannot vote: " + problem

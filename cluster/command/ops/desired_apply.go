@@ -15,9 +15,9 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package has the commands about the desired state, which call the operations of the other features. It also
-// has the commands that store the retention and archive policies of a resource. These run on any node, and wait for no
-// peer.
+// The code in desired*.go has the commands about the desired state, which call the operations of the other features. It
+// also has the commands that store the retention and archive policies of a resource. These run on any node, and wait
+// for no peer.
 
 // ApplyOutcome is the result for one resource, or for the cluster if Resource is empty.
 type ApplyOutcome struct {
@@ -145,7 +145,7 @@ func (w worker) applyPlan(ctx context.Context, s *control.Session, plan rules.De
 		w.tell("change", "the cluster", plan.Cluster)
 	}
 	if err == nil {
-		TellUnfollowed(s, w.changedWithFailover(plan)...)
+		tellUnfollowed(s, w.changedWithFailover(plan)...)
 	}
 	if plan.Unlisted != "" {
 		s.Inform("not in the file, and unchanged: %s", plan.Unlisted)
@@ -229,7 +229,7 @@ func (w worker) carryOut(ctx context.Context, g rules.Goal) error {
 	if g.Request != nil {
 		g.Request.Unconfigured = w.Command
 		g.Request.Hold = g.Hold()
-		if err := Provision(ctx, w.Session, *g.Request); err != nil {
+		if err := provision(ctx, w.Session, *g.Request); err != nil {
 			return err
 		}
 	}
@@ -241,7 +241,10 @@ func (w worker) carryOut(ctx context.Context, g rules.Goal) error {
 }
 
 // ExportDesired returns cluster.yaml for the cluster. It warns of a retention or an archive that the file cannot have.
-func ExportDesired(s *control.Session) []byte {
+func ExportDesired(s *control.Session) ([]byte, error) {
+	if err := rules.CheckCluster(s.Tree, s.Node, rules.Access{}); err != nil {
+		return nil, err
+	}
 	t := s.Tree.Snapshot()
 	st := desired.Read(t)
 	local := lists.Filter(st.Resources, func(r desired.Resource) bool {
@@ -258,5 +261,5 @@ func ExportDesired(s *control.Session) []byte {
 		s.Warn("the file lacks the retention or archive that single members have of: %s",
 			strings.Join(lists.Map(local, func(r desired.Resource) string { return string(r.Name) }), ", "))
 	}
-	return desired.Format(st)
+	return desired.Format(st), nil
 }

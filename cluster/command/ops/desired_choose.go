@@ -119,7 +119,7 @@ func (w worker) sourcesToFill(f family) (family, error) {
 		w.command.Inform("%s exists, and stays as it is", w.Res)
 		return nil, w.reportPredecessor(f)
 	}
-	if err := CheckUnwritten(w.Session, w.silent); err != nil {
+	if err := checkUnwritten(w.Session, w.silent); err != nil {
 		return nil, w.reportUnfilled(foreign, err)
 	}
 	return foreign, nil

@@ -117,7 +117,7 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 		if now := desired.SpecOf(w.Tree, w.Res); now.Synchronous() && !want.Synchronous() && want.Failover.Enabled() {
 			want.Failover.MinCopies = now.Failover.MinCopies
 		}
-		return ReplaceHolder(ctx, s, want.Failover, w.silent)
+		return replaceHolder(ctx, s, want.Failover, w.silent)
 	case desired.AutoResync:
 		return SetAutoResync(s, want.AutoResync)
 	case desired.Follow:
@@ -153,7 +153,7 @@ func (w worker) awaitCopies(ctx context.Context) error {
 		arriving := pool.Hosts(rules.CensusOf(w.Status()).In(pool.Arriving))
 		return len(arriving) == 0, "the copy goes on to " + rules.Words(arriving)
 	})
-	return WithHint(err, "marsd goes on: repeat the command later")
+	return withHint(err, "marsd goes on: repeat the command later")
 }
 
 // markConfigured completes the creation of a resource.

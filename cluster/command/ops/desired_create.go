@@ -42,7 +42,7 @@ func ProvisionWithDefaults(ctx context.Context, s *control.Session, q pool.Reque
 		s = s.For(string(s.Res))
 		s.NoWait, q.Unconfigured = false, s.Command
 	}
-	if err := Provision(ctx, s, q); err != nil || q.Unconfigured == "" {
+	if err := provision(ctx, s, q); err != nil || q.Unconfigured == "" {
 		return err
 	}
 	return giveDefaults(ctx, s, q.Copies, nil)
@@ -53,7 +53,7 @@ func CreateWithDefaults(ctx context.Context, s *control.Session, disk rules.Disk
 	begun, _ := membership.Beginning(s.Tree, s.Res, s.Host)
 	interrupted := begun.Command == schema.CreateCommand && !s.Force // with force the resource can be an old one
 	due := !schema.Size.Of(s.Res).Exists(s.Tree) || interrupted || rules.IsUnconfigured(s.Tree, s.Res)
-	if err := CreateResource(ctx, s, disk); err != nil || !due || len(desired.Defaults(s.Tree).Without(isOfDisks)) == 0 {
+	if err := createResource(ctx, s, disk); err != nil || !due || len(desired.Defaults(s.Tree).Without(isOfDisks)) == 0 {
 		return err
 	}
 	if err := s.Quietly().Apply([]change.Op{change.Set(schema.Unconfigured.Of(s.Res).To(s.Command))}); err != nil {

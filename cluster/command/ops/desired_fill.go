@@ -135,7 +135,7 @@ func (p placeholder) checkRoom(offers []pool.Offer, q pool.Request) error {
 // and that the pools can take it. stored has the settings of the archive.
 func (w worker) removePlaceholder(ctx context.Context, src RestoreSource, stored desired.Spec) (placeholder, error) {
 	old := w.readPlaceholder()
-	if err := CheckUnwritten(w.Session, w.silent); err != nil { // it may have changed while other resources were restored
+	if err := checkUnwritten(w.Session, w.silent); err != nil { // it may have changed while other resources were restored
 		return old, refusal.Exists.New("marsadm restore --as restores the archive under another name", "it stays as it is: %v", err)
 	}
 	err := src.ForResource(ctx, w.Session, func(p *archive.Place) error {
@@ -163,7 +163,7 @@ func (w worker) removePlaceholder(ctx context.Context, src RestoreSource, stored
 		return old, err
 	}
 	w.command.Inform("%s was never written, so it gets the data of %s", w.Res, src.Resource)
-	return old, DeleteUnwritten(ctx, w.Session)
+	return old, deleteUnwritten(ctx, w.Session)
 }
 
 // regrow gives the restored volumes the sizes that the placeholder had. Further volumes are left to apply, which can

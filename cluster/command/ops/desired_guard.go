@@ -53,7 +53,7 @@ func (w worker) holdFor(target string) schema.ServiceHold {
 	if target == "" {
 		return schema.ServiceHold{}
 	}
-	return schema.ServiceHold{Reason: schema.HoldArchive, Target: target, Encrypted: TargetHasKey(w.Session, target)}
+	return schema.ServiceHold{Reason: schema.HoldArchive, Target: target, Encrypted: targetHasKey(w.Session, target)}
 }
 
 func namesOf(goals []*rules.Goal) []string {
@@ -95,7 +95,7 @@ func (w worker) guardAgainstTwins(goals []*rules.Goal) {
 // guardArchived looks for the data of new resources in their target. If that cannot be read, each of them can have
 // some.
 func (w worker) guardArchived(ctx context.Context, target string, goals []*rules.Goal) {
-	stored, err := WithData(ctx, w.Session, target, namesOf(goals))
+	stored, err := withData(ctx, w.Session, target, namesOf(goals))
 	hold := w.holdFor(target)
 	hazard := control.Hazard{Question: createQuestion}
 	restore := status.RestoreCommandFor(hold)
@@ -131,7 +131,7 @@ func (w worker) liftNeedlessHolds(ctx context.Context, goals []rules.Goal) error
 		}
 	}
 	for _, target := range slices.Sorted(maps.Keys(held)) {
-		stored, err := WithData(ctx, w.Session, target, held[target])
+		stored, err := withData(ctx, w.Session, target, held[target])
 		if err != nil {
 			w.Detail("the services still wait for the target %s: %v", target, err)
 			continue

@@ -44,7 +44,7 @@ func SetWantedArchive(ctx context.Context, s *control.Session, w schema.ArchiveW
 		local := s.On(s.Node)
 		if next.Has(policy.Archive) {
 			local.Force = false // it would store a full image, and accept a missing mount
-			return SetNamedTarget(ctx, local, next.Archive, job.ArchiveChoices{Shorten: true})
+			return setNamedTarget(ctx, local, next.Archive, job.ArchiveChoices{Shorten: true})
 		}
 		err := StopArchive(ctx, local, schema.Archived.Of(s.Res, s.Node).Get(s.Tree).Target)
 		if err != nil || next.Has(policy.Retention) || own.Protected || own.Retention != policy.Queue || own.Taken.Retention != policy.Queue {

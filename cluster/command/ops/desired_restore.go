@@ -31,7 +31,7 @@ func RestoreAll(ctx context.Context, s *control.Session, src RestoreSource, star
 		return nil, err
 	}
 	w.startServices = startServices
-	all, err := ArchiveContents(ctx, s, src)
+	all, err := archiveContents(ctx, s, src)
 	if err != nil {
 		return nil, err
 	}
@@ -161,9 +161,9 @@ func (w worker) restoreData(ctx context.Context, src RestoreSource, want desired
 	if _, incomplete := schema.CloneOf(w.Tree, w.Res); !incomplete && w.exists() && w.isRestoring() {
 		w.tell("continue", "the restore of "+string(w.Res), nil)
 		primary := schema.DesignatedOrLast(w.Tree, w.Res)
-		return LossError(w.Res, member.BadBlocksOf(w.Tree, w.Res, primary).Bytes)
+		return lossError(w.Res, member.BadBlocksOf(w.Tree, w.Res, primary).Bytes)
 	}
-	if err := FinishDeletion(w.Session); err != nil {
+	if err := finishDeletion(w.Session); err != nil {
 		return err
 	}
 	q := rules.RequestFor(want, 0)

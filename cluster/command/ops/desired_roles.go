@@ -51,7 +51,7 @@ func (w worker) spreadRole(ctx context.Context, roles *roleCount) {
 	}
 	ctx, cancel := w.Within(ctx, control.DefaultOptions().Timeout)
 	defer cancel()
-	if err := Primary(ctx, w.On(host), false); err != nil {
+	if err := primary(ctx, w.On(host), false); err != nil {
 		w.Warn("%s has not become the primary of %s: %v", host, w.Res, err)
 	} else {
 		w.command.Done("the primary of %s is %s", w.Res, host)

@@ -34,7 +34,7 @@ type task struct {
 func (w worker) recordApply(ctx context.Context, plan rules.DesiredPlan) (end func([]ApplyOutcome)) {
 	t := task{link: schema.UnfinishedApply, begins: plan.Changes(), wants: map[string]map[string]string{}}
 	if w.InputFile != "" {
-		t.args = []string{LastingPath(w.InputFile)}
+		t.args = []string{lastingPath(w.InputFile)}
 	}
 	if w.file.Voters != nil || w.file.Defaults != nil {
 		t.scope = []string{desired.WholeCluster}

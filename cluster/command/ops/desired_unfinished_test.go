@@ -71,7 +71,7 @@ func TestRefusedRestoreLeavesNoRecord(t *testing.T) {
 
 func TestRestoreWithLossIsFinished(t *testing.T) {
 	restore := task{pending: []string{"db", "web"}}
-	left := restore.left([]ApplyOutcome{{Resource: "db", Err: LossError("db", 4096)}})
+	left := restore.left([]ApplyOutcome{{Resource: "db", Err: lossError("db", 4096)}})
 	if !slices.Equal(left, []string{"web"}) {
 		t.Errorf("%v are left, want only web", left)
 	}

@@ -91,7 +91,7 @@ func AwaitPolicies(ctx context.Context, s *control.Session, text []byte) (unmet 
 	}
 	switch {
 	case err != nil:
-		return unmet, WithHint(err, "marsd goes on; marsadm status shows the causes")
+		return unmet, withHint(err, "marsd goes on; marsadm status shows the causes")
 	case len(unmet) > 0:
 		return unmet, refusal.New("marsadm status", "%s", describePolicies(lists.Filter(unmet, needsCommand)))
 	}

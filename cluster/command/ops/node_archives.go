@@ -50,7 +50,7 @@ func (r *NodeRun) relieveArchives(ctx context.Context) error {
 	var stopping, pausing []string
 	var cause, pauseCause string
 	for _, res := range wanted {
-		j, err := AwaitArchiveRelief(limited, r.s.For(res), gone, began)
+		j, err := awaitArchiveRelief(limited, r.s.For(res), gone, began)
 		if err != nil && refusal.CodeOf(err) != refusal.Timeout {
 			return err
 		}
@@ -86,7 +86,7 @@ func (r *NodeRun) archives() (wanted, typed []string) {
 	for _, res := range rules.Known(r.s.Tree) {
 		s := r.s.For(res)
 		writes := func(node string) bool { return schema.Archived.Of(s.Res, node).Get(s.Tree).Keep > 0 }
-		if WritesByPolicy(s, r.Nodes...) {
+		if writesByPolicy(s, r.Nodes...) {
 			wanted = append(wanted, res)
 		} else if slices.ContainsFunc(r.Nodes, writes) {
 			typed = append(typed, res)

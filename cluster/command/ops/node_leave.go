@@ -22,8 +22,8 @@ func (r *NodeRun) Failover(ctx context.Context) error {
 	}
 	steps := rules.PlanNodeFailover(r.s.Status(), r.NodeInput)
 	for i, step := range steps { // before the steps run in parallel
-		if step.Err == nil && NeedsConsent(step.Failover, r.Silent) && !r.s.Consents() {
-			steps[i].Err = ConfirmStale(r.s.For(string(step.Res)), step.Failover)
+		if step.Err == nil && needsConsent(step.Failover, r.Silent) && !r.s.Consents() {
+			steps[i].Err = confirmStale(r.s.For(string(step.Res)), step.Failover)
 		}
 	}
 	r.run(ctx, steps, r.failOver)
@@ -32,10 +32,10 @@ func (r *NodeRun) Failover(ctx context.Context) error {
 
 func (r *NodeRun) failOver(ctx context.Context, s *control.Session, step *rules.NodeStep) error {
 	s.Prompt = nil // a person would not see the messages of this step before its question
-	if NeedsConsent(step.Failover, r.Silent) {
+	if needsConsent(step.Failover, r.Silent) {
 		s = s.Consenting() // Failover has got the consent
 	}
-	x, err := FailOverForNode(ctx, whileHeard(s, s.Host), r.Silent, r.options.FailoverOptions)
+	x, err := failOverForNode(ctx, whileHeard(s, s.Host), r.Silent, r.options.FailoverOptions)
 	p := schema.Primary.Of(s.Res).Get(s.Tree)
 	if err != nil && p != s.Host && !slices.Contains(r.Nodes, p) && rules.Serves(s.Tree, s.Res, p) && !s.Status().Silent(p) {
 		step.Target, step.Failover = p, rules.Failover{Old: step.Old} // automatic failover or another command was faster
@@ -90,7 +90,7 @@ func (r *NodeRun) awaitRetests(ctx context.Context) error {
 	for _, res := range rules.Served(r.s.Tree, r.NodeInput) {
 		s := r.s.For(res)
 		targets := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !slices.Contains(r.Nodes, m) })
-		if err := AwaitRetest(ctx, s, targets, begun); err != nil {
+		if err := awaitRetest(ctx, s, targets, begun); err != nil {
 			return err
 		}
 	}
@@ -124,13 +124,13 @@ func (r *NodeRun) checkStop() {
 // prevent that.
 func handOver(ctx context.Context, s *control.Session, o NodeOptions) error {
 	// A dry run of failback leaves the node marked as drained.
-	if DrainedWithoutRole(s) && !s.DryRun {
+	if drainedWithoutRole(s) && !s.DryRun {
 		return refusal.New("repeat the command if it is still wanted", "%s has been drained meanwhile", s.Host)
 	}
 	if o.Live && rules.NeedsLive(s.Tree, s.Res) {
-		return LiveHandover(ctx, whileHeard(s, s.Host), o.MaxPause, true)
+		return liveHandover(ctx, whileHeard(s, s.Host), o.MaxPause, true)
 	}
-	return suggestLive(s, Primary(ctx, whileHeard(s, s.Host), true))
+	return suggestLive(s, primary(ctx, whileHeard(s, s.Host), true))
 }
 
 func suggestLive(s *control.Session, err error) error {

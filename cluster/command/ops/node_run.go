@@ -16,7 +16,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// This part of the package has the commands for a node or a site: failover --from, drain and failback.
+// The code in node*.go has the commands for a node or a site: failover --from, drain and failback.
 //
 // # Guarantees
 //
@@ -56,6 +56,9 @@ type NodeRun struct {
 
 // BeginNodeRun returns a command for a list of nodes; see rules.Nodes. title begins the errors of its resources.
 func BeginNodeRun(ctx context.Context, s *control.Session, title, nodes string, o NodeOptions) (*NodeRun, error) {
+	if err := o.check(s); err != nil {
+		return nil, err
+	}
 	if s.Host != s.Node || s.NoWait {
 		return nil, refusal.Usage("%s chooses the new primaries and waits for them, so it takes neither --host nor --no-wait", s.Command)
 	}

@@ -16,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package has the command that tries the destinations of notifications.
+// This file has the command that tries the destinations of notifications.
 
 // TestNotifications lets the marsd of this node send a message to each of its destinations. marsd does that itself, because its
 // settings and its environment are what has to work.

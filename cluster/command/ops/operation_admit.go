@@ -13,9 +13,9 @@ import (
 	"mars/symlinktree"
 )
 
-// Admit returns when an operation may start, or refuses it; see package exclusion. It leaves out the running operations
+// admit returns when an operation may start, or refuses it; see package exclusion. It leaves out the running operations
 // that ignore accepts, and those of unreachable hosts, whose links can be out of date.
-func Admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignore ...func(exclusion.Operation) bool) error {
+func admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignore ...func(exclusion.Operation) bool) error {
 	find := func(t *symlinktree.Snapshot) *exclusion.Conflict {
 		return exclusion.Check(t, s.Res, starts, func(op exclusion.Operation) bool {
 			stale := op.Kind == exclusion.Rewind && op.Host != s.Node && s.Status().Silent(op.Host)
@@ -34,11 +34,11 @@ func Admit(ctx context.Context, s *control.Session, starts exclusion.Kind, ignor
 	})
 }
 
-// LeaveGrace is how long a command waits until the other nodes know that a host has left.
-const LeaveGrace = 10 * time.Second
+// leaveGrace is how long a command waits until the other nodes know that a host has left.
+const leaveGrace = 10 * time.Second
 
-// WithHint adds a hint to the error of a wait that has reached its time-out.
-func WithHint(err error, hint string) error {
+// withHint adds a hint to the error of a wait that has reached its time-out.
+func withHint(err error, hint string) error {
 	if late, ok := errors.AsType[*refusal.TimeoutError](err); ok {
 		late.Hint = hint
 	}

@@ -17,9 +17,9 @@ import (
 // callTimeout is the time in which a peer connects to a new or restarted node, or publishes its failure.
 const callTimeout = 8 * time.Second
 
-// WarnIfNotCalled waits until another node has connected to this one, which has just joined the cluster of peer. It
+// warnIfNotCalled waits until another node has connected to this one, which has just joined the cluster of peer. It
 // warns if none does.
-func WarnIfNotCalled(ctx context.Context, s *control.Session, peer string) {
+func warnIfNotCalled(ctx context.Context, s *control.Session, peer string) {
 	if s.DryRun {
 		return
 	}
@@ -34,8 +34,8 @@ func WarnIfNotCalled(ctx context.Context, s *control.Session, peer string) {
 	}
 }
 
-// WarnIfNotCallable warns of a new replica on a node to which the primary cannot connect.
-func WarnIfNotCallable(s *control.Session) {
+// warnIfNotCallable warns of a new replica on a node to which the primary cannot connect.
+func warnIfNotCallable(s *control.Session) {
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
 	c := s.Status()
 	if message.OfNode(primary).Get(s.Tree, message.KeyConnection+s.Host).Text == "" || c.Silent(primary) {

@@ -9,14 +9,14 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/model/diskstate"
 	"mars/cluster/model/pool"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/signature"
+	"mars/internal/format/wording"
 )
 
 // This file has the guards for a disk that is valid, but probably not what the administrator means.
 
-// contentOf returns nothing for a disk that cannot be opened: MeasureDisk reports that.
+// contentOf returns nothing for a disk that cannot be opened: measureDisk reports that.
 func contentOf(s *control.Session, a rules.Disk) (none signature.Content) {
 	if a.FileSize > 0 || s.Host != s.Node || !s.Env.DiskPresent(a.Path) {
 		return none
@@ -29,11 +29,11 @@ func contentOf(s *control.Session, a rules.Disk) (none signature.Content) {
 	return signature.Read(f)
 }
 
-// ConfirmContent needs consent to a disk for a new resource or volume whose content would not work on the device.
-func ConfirmContent(s *control.Session, a rules.Disk) error {
+// confirmContent needs consent to a disk for a new resource or volume whose content would not work on the device.
+func confirmContent(s *control.Session, a rules.Disk) error {
 	hazard := control.Hazard{Question: fmt.Sprintf("Use %s in this way?", a.Path)}
 	content := contentOf(s, a)
-	switch marker := FindRestoreMarker(a.Path); {
+	switch marker := findRestoreMarker(a.Path); {
 	case marker != "" && s.Host == s.Node:
 		hazard.Effects = control.Effect("%s is incomplete, because its restore has not ended", a.Path)
 		hazard.Remedy = "repeat that marsadm restore first. If the disk has got another content since, remove " + marker
@@ -41,7 +41,7 @@ func ConfirmContent(s *control.Session, a rules.Disk) error {
 		hazard.Effects = control.Effect("%s is %v: the device would have the bytes of that file, not the disk in it", a.Path, content)
 		hazard.Remedy = "qemu-img convert -O raw makes a raw file"
 	case content.Size > 0:
-		have, err := MeasureUnused(s, a)
+		have, err := measureUnused(s, a)
 		if err != nil {
 			return err
 		}
@@ -53,9 +53,9 @@ func ConfirmContent(s *control.Session, a rules.Disk) error {
 	return s.RequireConsent(hazard)
 }
 
-// ConfirmZeroing needs consent to enlarge a volume to size if that zeroes a part of the file system on its disk. That
+// confirmZeroing needs consent to enlarge a volume to size if that zeroes a part of the file system on its disk. That
 // happens if the volume was created smaller than its content.
-func ConfirmZeroing(s *control.Session, name string, size int64) error {
+func confirmZeroing(s *control.Session, name string, size int64) error {
 	layout := schema.Layout.Of(s.Res).Get(s.Tree)
 	v, _ := layout.Find(name) // the caller has checked the name
 	path := diskstate.VolumeDisk(s.Tree, s.Res, s.Host, v).Path
@@ -73,10 +73,10 @@ func ConfirmZeroing(s *control.Session, name string, size int64) error {
 	return s.RequireConsent(hazard)
 }
 
-// WarnSparse warns of a size in place of a disk if the cluster has pools. option is what uses them.
-func WarnSparse(s *control.Session, a rules.Disk, option string) {
+// warnSparse warns of a size in place of a disk if the cluster has pools. option is what uses them.
+func warnSparse(s *control.Session, a rules.Disk, option string) {
 	if a.FileSize > 0 && len(pool.Offers(s.Tree)) > 0 {
 		s.Warn("without %s, the disk is in no pool: it is one file of %s in %s, and takes the space of the logs",
-			option, status.SizeText(a.FileSize), s.Tree.Root())
+			option, wording.SizeText(a.FileSize), s.Tree.Root())
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// ApplySwitch sets a switch of the host, or with global that of all members, and does not wait.
-func ApplySwitch(s *control.Session, sw schema.Flag, on, global bool) error {
+// applySwitch sets a switch of the host, or with global that of all members, and does not wait.
+func applySwitch(s *control.Session, sw schema.Flag, on, global bool) error {
 	batch, already := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, sw, on, global)
 	if already {
 		s.Detail("%s of %s on %s is already activated", sw.Row.Name(), s.Res, s.Host)
@@ -23,14 +23,14 @@ func ApplySwitch(s *control.Session, sw schema.Flag, on, global bool) error {
 	return s.Apply(batch)
 }
 
-// AwaitUnused refuses if the device is in use. Before it refuses, it asks host for the current users.
-func AwaitUnused(ctx context.Context, s *control.Session, host string) error {
-	return AwaitFree(ctx, s, host, s.Force)
+// awaitUnused refuses if the device is in use. Before it refuses, it asks host for the current users.
+func awaitUnused(ctx context.Context, s *control.Session, host string) error {
+	return awaitFree(ctx, s, host, s.Force)
 }
 
-// AwaitFree refuses if the device is in use on host, according to current data. It takes force as a parameter, because
+// awaitFree refuses if the device is in use on host, according to current data. It takes force as a parameter, because
 // in some commands --force does not remove a device that is in use.
-func AwaitFree(ctx context.Context, s *control.Session, host string, force bool) error {
+func awaitFree(ctx context.Context, s *control.Session, host string, force bool) error {
 	err := rules.CheckUnused(s.Tree, s.Res, host, force)
 	if s.DryRun || force || (err == nil && !mayHaveNewUsers(s, host)) {
 		return err
@@ -44,17 +44,17 @@ func AwaitFree(ctx context.Context, s *control.Session, host string, force bool)
 	if err := awaitWritten(ctx, s, host); err != nil {
 		return err
 	}
-	if err := AwaitAttachments(ctx, s); err != nil {
+	if err := awaitAttachments(ctx, s); err != nil {
 		return err
 	}
 	return rules.CheckUnused(s.Tree, s.Res, host, force)
 }
 
-// attachmentTimeout limits AwaitAttachments.
+// attachmentTimeout limits awaitAttachments.
 const attachmentTimeout = time.Minute
 
-// AwaitAttachments waits for the end of a live handover, and of the unused remote attachments that close by themselves.
-func AwaitAttachments(ctx context.Context, s *control.Session) error {
+// awaitAttachments waits for the end of a live handover, and of the unused remote attachments that close by themselves.
+func awaitAttachments(ctx context.Context, s *control.Session) error {
 	begin := s.Env.Clock()
 	settled := func(t *symlinktree.Snapshot) (bool, string, error) {
 		list, primary := remote.Attachments(t, s.Res), schema.Primary.Of(s.Res).Read(t)

@@ -21,8 +21,8 @@ import (
 
 // This file has the checks of a new disk that need the file system.
 
-// CheckDiskUse refuses a disk that is in use already. Unlike the rule, it also finds a disk under another of its names.
-func CheckDiskUse(s *control.Session, a rules.Disk) error {
+// checkDiskUse refuses a disk that is in use already. Unlike the rule, it also finds a disk under another of its names.
+func checkDiskUse(s *control.Session, a rules.Disk) error {
 	if err := rules.CheckDiskUse(s.Tree, s.Res, s.Host, a); err != nil || s.Host != s.Node {
 		return err
 	}
@@ -34,38 +34,38 @@ func CheckDiskUse(s *control.Session, a rules.Disk) error {
 	return nil
 }
 
-// MeasureUnused returns the size of a disk, and refuses if another volume has it.
-func MeasureUnused(s *control.Session, a rules.Disk) (int64, error) {
-	if err := CheckDiskUse(s, a); err != nil {
+// measureUnused returns the size of a disk, and refuses if another volume has it.
+func measureUnused(s *control.Session, a rules.Disk) (int64, error) {
+	if err := checkDiskUse(s, a); err != nil {
 		return 0, err
 	}
-	return MeasureDisk(s, a)
+	return measureDisk(s, a)
 }
 
-// MeasureFurther returns the sizes of the disks of the further volumes, by name.
-func MeasureFurther(s *control.Session, a rules.Disk) (sizes map[string]int64, err error) {
+// measureFurther returns the sizes of the disks of the further volumes, by name.
+func measureFurther(s *control.Session, a rules.Disk) (sizes map[string]int64, err error) {
 	sizes = make(map[string]int64)
 	for i, v := range a.Further {
 		same := func(o rules.Disk) bool { return o.Path == v.Path || control.SameFile(o.Path, v.Path) }
 		if same(a) || slices.ContainsFunc(a.Further[:i], same) {
 			return nil, refusal.Usage("disk %s is named for two volumes", v.Path)
 		}
-		if sizes[v.Volume], err = MeasureUnused(s, v); err != nil {
+		if sizes[v.Volume], err = measureUnused(s, v); err != nil {
 			return nil, err
 		}
 	}
 	return sizes, nil
 }
 
-// MakeDisks creates the sparse files, if any, for a and for its further volumes.
-func MakeDisks(s *control.Session, a *rules.Disk) (undo func(err error) error, err error) {
-	if undo, err = MakeDisk(s, a); err != nil {
+// makeDisks creates the sparse files, if any, for a and for its further volumes.
+func makeDisks(s *control.Session, a *rules.Disk) (undo func(err error) error, err error) {
+	if undo, err = makeDisk(s, a); err != nil {
 		return nil, err
 	}
 	a.Further = slices.Clone(a.Further)
 	for i := range a.Further {
 		earlier := undo
-		last, err := MakeDisk(s, &a.Further[i])
+		last, err := makeDisk(s, &a.Further[i])
 		if err != nil {
 			return nil, earlier(err)
 		}
@@ -74,24 +74,24 @@ func MakeDisks(s *control.Session, a *rules.Disk) (undo func(err error) error, e
 	return undo, nil
 }
 
-// BlockSizeOf returns the block size for a new resource or volume on a disk.
-func BlockSizeOf(s *control.Session, a rules.Disk) (int64, error) {
+// blockSizeOf returns the block size for a new resource or volume on a disk.
+func blockSizeOf(s *control.Session, a rules.Disk) (int64, error) {
 	if a.FileSize > 0 {
 		return symlinktree.DefaultBlockSize, nil
 	}
 	return s.Env.BlockSize(a.Path)
 }
 
-// TellUnusedRest tells if the end of a disk of have bytes is no whole page.
-func TellUnusedRest(s *control.Session, a rules.Disk, have int64) {
+// tellUnusedRest tells if the end of a disk of have bytes is no whole page.
+func tellUnusedRest(s *control.Session, a rules.Disk, have int64) {
 	if rest := have % rules.PageSize; a.Size == 0 && rest != 0 {
 		s.Done("the last %d bytes of %s are not used: sizes are multiples of %d", rest, a.Path, rules.PageSize)
 	}
 }
 
-// MakeDisk creates a sparse file as the disk if the command names a size instead of a disk. The file is beside the
+// makeDisk creates a sparse file as the disk if the command names a size instead of a disk. The file is beside the
 // links of the tree, and stays when the host leaves the resource. undo deletes a new file if err is not nil.
-func MakeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, err error) {
+func makeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, err error) {
 	keep := func(err error) error { return err }
 	if a.FileSize == 0 {
 		return keep, nil
@@ -134,8 +134,8 @@ func MakeDisk(s *control.Session, a *rules.Disk) (undo func(err error) error, er
 	return undo, nil
 }
 
-// MeasureDisk returns the size of the disk. It opens the disk as marsd does, which fails if the disk is in use.
-func MeasureDisk(s *control.Session, a rules.Disk) (int64, error) {
+// measureDisk returns the size of the disk. It opens the disk as marsd does, which fails if the disk is in use.
+func measureDisk(s *control.Session, a rules.Disk) (int64, error) {
 	disk := a.Path
 	if a.FileSize > 0 && s.DryRun {
 		return a.FileSize, nil // the file does not exist yet
@@ -159,9 +159,9 @@ func openErrorCode(err error) refusal.Code {
 	return refusal.Precondition
 }
 
-// AdoptDisk lets the primary continue with the present content of its disk. marsd accepts only this disk, not a later
+// adoptDisk lets the primary continue with the present content of its disk. marsd accepts only this disk, not a later
 // one.
-func AdoptDisk(s *control.Session) error {
+func adoptDisk(s *control.Session) error {
 	differ, places, at := status.DiskDifferences(s.Tree, s.Res, s.Host)
 	others := rules.OthersOf(s.Tree, s.Res, s.Host)
 	s.Warn("%s goes on with a disk of which %d of %d sampled places are not what it has written", s.Host, differ, places)

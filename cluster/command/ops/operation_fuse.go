@@ -39,7 +39,7 @@ func volumesOn(t *symlinktree.Snapshot, r symlinktree.Resource, host string) []s
 }
 
 // BlockDevice returns the path that host has published for the block device of a volume; "" if there is none.
-func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) string {
+func BlockDevice(t schema.Reader, r symlinktree.Resource, host, name string) string {
 	if first := schema.Opened.Of(r, host).Get(t).Device; first != "" {
 		return filepath.Join(filepath.Dir(first), volume.DeviceName(r, name))
 	}
@@ -52,8 +52,8 @@ func BlockDevice(t schema.Getter, r symlinktree.Resource, host, name string) str
 	return ""
 }
 
-// DeviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
-var DeviceKeys = []string{"err-transition", message.KeyBlockDevice}
+// deviceKeys are the keys of the messages in which marsd tells why it cannot make or remove a block device.
+var deviceKeys = []string{"err-transition", message.KeyBlockDevice}
 
 // AwaitBlockDevice waits until the block devices of all volumes can be opened on this node. marsd repeats a failed
 // attempt, so its first error is only a warning.
@@ -67,10 +67,10 @@ func AwaitBlockDevice(ctx context.Context, s *control.Session) error {
 					warned = warnOfFailedAttempt(s, t)
 				}
 				if dev == "" && name != volume.First {
-					return false, cmp.Or(strings.Join(s.Reasons(t, DeviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
+					return false, cmp.Or(strings.Join(s.Reasons(t, deviceKeys), "; "), volume.DeviceName(s.Res, name)+" has none yet")
 				}
 				if dev == "" {
-					return false, DeviceProblem(s, t)
+					return false, deviceProblem(s, t)
 				}
 				// After a kill of marsd its link is still there, without the device.
 				if _, err := s.Env.DiskSize(dev, false); err != nil {
@@ -93,18 +93,18 @@ func warnOfFailedAttempt(s *control.Session, t *symlinktree.Snapshot) bool {
 // fuseTimeout limits how long a command waits for the device of attach-fuse after the socket is ready.
 const fuseTimeout = 20 * time.Second
 
-// AwaitFuse waits for the block device if attach-fuse has asked for one on this node, so that the next command can
+// awaitFuse waits for the block device if attach-fuse has asked for one on this node, so that the next command can
 // mount it. The primary role does not depend on that device, so a failure is only a warning.
-func AwaitFuse(ctx context.Context, s *control.Session) error {
+func awaitFuse(ctx context.Context, s *control.Session) error {
 	if s.Host != s.Node || !schema.AttachFuse.Of(s.Res, s.Host).Get(s.Tree) {
 		return nil
 	}
-	return AwaitBlockDeviceBriefly(ctx, s, "the block device of attach-fuse")
+	return awaitBlockDeviceBriefly(ctx, s, "the block device of attach-fuse")
 }
 
-// AwaitBlockDeviceBriefly waits for the block devices for up to fuseTimeout, and then only warns. what names the
+// awaitBlockDeviceBriefly waits for the block devices for up to fuseTimeout, and then only warns. what names the
 // device.
-func AwaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what string) error {
+func awaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what string) error {
 	ctx, cancel := s.Within(ctx, fuseTimeout)
 	defer cancel()
 	err := AwaitBlockDevice(ctx, s)
@@ -115,16 +115,16 @@ func AwaitBlockDeviceBriefly(ctx context.Context, s *control.Session, what strin
 	return err
 }
 
-// DeviceProblem returns the reason that marsd reports for a missing or remaining block device.
-func DeviceProblem(s *control.Session, t *symlinktree.Snapshot) string {
-	if reasons := s.Reasons(t, DeviceKeys); len(reasons) > 0 {
+// deviceProblem returns the reason that marsd reports for a missing or remaining block device.
+func deviceProblem(s *control.Session, t *symlinktree.Snapshot) string {
+	if reasons := s.Reasons(t, deviceKeys); len(reasons) > 0 {
 		return reasons[0]
 	}
 	return cmp.Or(schema.Opened.Of(s.Res, s.Host).Get(t).Problem, rules.Describe(t, schema.BlockDevice.Of(s.Res, s.Host)))
 }
 
-// WarnOldSize warns if the block device has not grown with its volume: the file of nbdfuse keeps its first size.
-func WarnOldSize(s *control.Session, name string, size int64) {
+// warnOldSize warns if the block device has not grown with its volume: the file of nbdfuse keeps its first size.
+func warnOldSize(s *control.Session, name string, size int64) {
 	t := s.Tree.Snapshot()
 	if s.Host != s.Node || !hasFuse(s, t) {
 		return
@@ -164,7 +164,7 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 	err := s.Await(ctx, s.Where(), "the block device is gone", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path},
 		func(t *symlinktree.Snapshot) (bool, string) {
 			users = blockUsers(s, t)
-			return !hasFuse(s, t) || (users != "" && s.Env.Clock().Sub(begin) > userTimeout), DeviceProblem(s, t)
+			return !hasFuse(s, t) || (users != "" && s.Env.Clock().Sub(begin) > userTimeout), deviceProblem(s, t)
 		})
 	if err != nil || !hasFuse(s, s.Tree.Snapshot()) {
 		return err
@@ -173,7 +173,7 @@ func DetachFuse(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if len(diskstate.Layout(s.Tree, s.Res, s.Host).Volumes()) > 1 { // marsd has removed the devices of unused volumes
-		if err := AwaitFuse(ctx, s); err != nil {
+		if err := awaitFuse(ctx, s); err != nil {
 			return err
 		}
 	}

@@ -19,31 +19,32 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
-// LossOn returns what is lost if some kinds of data are destroyed on hosts.
-func LossOn(s *control.Session, kinds loss.Kind, hosts ...string) loss.Account {
+// lossOn returns what is lost if some kinds of data are destroyed on hosts.
+func lossOn(s *control.Session, kinds loss.Kind, hosts ...string) loss.Account {
 	return loss.Of(s.Tree.Snapshot(), s.Res, loss.Step{Hosts: hosts, Destroys: kinds}, s.Env.Now())
 }
 
-// DeletionLoss returns what the deletion of the resource loses. Protected replicas and disks outside of pools stay.
-func DeletionLoss(s *control.Session) loss.Account {
+// deletionLoss returns what the deletion of the resource loses. Protected replicas and disks outside of pools stay.
+func deletionLoss(s *control.Session) loss.Account {
 	hosts := slices.DeleteFunc(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return schema.Protected.Of(s.Res, m).Get(s.Tree) })
 	pooled := slices.DeleteFunc(slices.Clone(hosts), func(m string) bool { return !pool.IsMember(s.Tree, s.Res, m) })
-	return append(LossOn(s, loss.Content, pooled...), LossOn(s, loss.Snapshots|loss.RecoveryWindow, hosts...)...)
+	return append(lossOn(s, loss.Content, pooled...), lossOn(s, loss.Snapshots|loss.RecoveryWindow, hosts...)...)
 }
 
-// LossSentences returns a sentence for each item of a loss.
-func LossSentences(s *control.Session, lost loss.Account) []string {
+// lossSentences returns a sentence for each item of a loss.
+func lossSentences(s *control.Session, lost loss.Account) []string {
 	return lists.Map(lost, func(item loss.Item) string { return fmt.Sprintf("%s loses %s", s.Res, item.Text) })
 }
 
-// WarnLoss states a loss that the command is meant to cause, or that was accepted.
-func WarnLoss(s *control.Session, lost loss.Account) {
-	for _, sentence := range LossSentences(s, lost) {
+// warnLoss states a loss that the command is meant to cause, or that was accepted.
+func warnLoss(s *control.Session, lost loss.Account) {
+	for _, sentence := range lossSentences(s, lost) {
 		s.WarnOfLoss("%s", sentence)
 	}
 }
@@ -54,7 +55,7 @@ func RefuseLoss(s *control.Session, lost loss.Account, obstacle error) error {
 	if len(lost) == 0 || s.Force {
 		return nil
 	}
-	for _, sentence := range LossSentences(s, lost) {
+	for _, sentence := range lossSentences(s, lost) {
 		s.Observer.Notify(s, control.AvoidedLoss, sentence)
 	}
 	if lost.Has(loss.Blocks) {
@@ -83,16 +84,16 @@ func findOnlyHere(s *control.Session) (x onlyHere) {
 	return x
 }
 
-// HasWritesOnlyHere reports whether the replica of this host can have writes that no other member has.
-func HasWritesOnlyHere(s *control.Session) bool {
+// hasWritesOnlyHere reports whether the replica of this host can have writes that no other member has.
+func hasWritesOnlyHere(s *control.Session) bool {
 	x := findOnlyHere(s)
 	isLastMember := rules.OthersOf(s.Tree, s.Res, s.Host) == ""
 	return x.logged.Bytes > 0 || x.unlogged || x.createdTwice || isLastMember
 }
 
-// LossOnlyHere describes the writes that the resource loses with the replica of this host, because no other member has
+// lossOnlyHere describes the writes that the resource loses with the replica of this host, because no other member has
 // them. disk is the disk that keeps its content, empty if it is overwritten.
-func LossOnlyHere(s *control.Session, disk string) (sentences []string) {
+func lossOnlyHere(s *control.Session, disk string) (sentences []string) {
 	add := func(format string, args ...any) { sentences = append(sentences, fmt.Sprintf(format, args...)) }
 	found := findOnlyHere(s)
 	l := found.logged
@@ -103,7 +104,7 @@ func LossOnlyHere(s *control.Session, disk string) (sentences []string) {
 	switch others := rules.OthersOf(s.Tree, s.Res, s.Host); {
 	case found.createdTwice:
 		add("%s has created %s from its own disk: no other member has a copy of its %s",
-			s.Host, s.Res, status.HumanNumber(float64(rules.DataSize(s.Tree, s.Res))))
+			s.Host, s.Res, wording.HumanNumber(float64(rules.DataSize(s.Tree, s.Res))))
 	case l.Bytes > 0 && !staysOnDisk:
 		add("%s that only %s has will be lost: %s", l, s.Host, strings.Join(l.Logs, " "))
 	case others == "": // the resource does not go on without them
@@ -115,10 +116,10 @@ func LossOnlyHere(s *control.Session, disk string) (sentences []string) {
 	return sentences
 }
 
-// WarnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
-func WarnForced(s *control.Session, old string) {
+// warnForced warns of the writes that a forced handover discards, and tells how old that knowledge is.
+func warnForced(s *control.Session, old string) {
 	c := s.Status()
-	WarnLack(s, diskstate.Lacks(c.Tree, s.Res, s.Host),
+	warnLack(s, diskstate.Lacks(c.Tree, s.Res, s.Host),
 		slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return !c.Silent(m) }))
 	if old == "" || old == s.Host {
 		return
@@ -140,7 +141,7 @@ func WarnForced(s *control.Session, old string) {
 	silent := slices.DeleteFunc(status.Members(c.Tree, c.Res), func(m string) bool { return m != old && !c.Silent(m) })
 	if x := rules.ReachOf(c.Tree, s.Res, s.Host, silent); x.Fetch > 0 {
 		s.Warn("%s has %s that %s lacks, and will need marsadm invalidate; marsadm failover %s would fetch them first",
-			strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host, s.Res)
+			strings.Join(x.Sources, " or "), wording.SizeText(x.Fetch), s.Host, s.Res)
 	} else if x.Fuller != "" {
 		s.Warn("%s has writes that %s lacks, and will need marsadm invalidate", x.Fuller, s.Host)
 	}
@@ -152,9 +153,9 @@ func WarnForced(s *control.Session, old string) {
 	}
 }
 
-// WarnLack warns of the volumes that leave the resource when this host is promoted, and names the members that have
+// warnLack warns of the volumes that leave the resource when this host is promoted, and names the members that have
 // them.
-func WarnLack(s *control.Session, lacks []volume.Volume, silent []string) {
+func warnLack(s *control.Session, lacks []volume.Volume, silent []string) {
 	if len(lacks) == 0 {
 		return
 	}
@@ -164,8 +165,8 @@ func WarnLack(s *control.Session, lacks []volume.Volume, silent []string) {
 	}
 }
 
-// WarnPurge warns of the logs that a purge deletes.
-func WarnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
+// warnPurge warns of the logs that a purge deletes.
+func warnPurge(s *control.Session, batch []change.Op, logs []logfile.Info) {
 	l := rules.Loss{Seconds: -1}
 	size := make(map[string]logfile.Info)
 	for _, i := range logs {
@@ -202,36 +203,36 @@ func warnDefect(s *control.Session, host, effect string) {
 	d := member.Read(s.Tree, s.Res, host).Verdict().Defect
 	if d.Kind != "" && d.Kind != schema.DefectTie {
 		s.Warn("a scrub has found %s of the copy of %s on %s wrong or unreadable: %s. "+
-			"marsadm verify --repair %s corrects the copy", status.SizeText(d.Bytes), s.Res, host, effect, s.Res)
+			"marsadm verify --repair %s corrects the copy", wording.SizeText(d.Bytes), s.Res, host, effect, s.Res)
 	}
 }
 
-// WarnServesDefect warns if a scrub has found wrong data on a host that becomes primary.
-func WarnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications will read that part") }
+// warnServesDefect warns if a scrub has found wrong data on a host that becomes primary.
+func warnServesDefect(s *control.Session) { warnDefect(s, s.Host, "applications will read that part") }
 
-// WarnCopiesDefect warns if a scrub has found wrong data on the source of a full resync.
-func WarnCopiesDefect(s *control.Session) {
+// warnCopiesDefect warns if a scrub has found wrong data on the source of a full resync.
+func warnCopiesDefect(s *control.Session) {
 	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full resync copies wrong content")
 }
 
-// WarnChangedSource follows a clone or a backup. It warns if the copy of this node contradicts its scrub checksums.
-func WarnChangedSource(s *control.Session) {
+// warnChangedSource follows a clone or a backup. It warns if the copy of this node contradicts its scrub checksums.
+func warnChangedSource(s *control.Session) {
 	_, _ = s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path) // after an error, only marsadm status tells it
 	if change := verifystate.Changed(s.Tree, s.Res, s.Node); change.Kind != "" {
 		s.Warn("%s of %s have changed on %s without a write. marsadm why %[2]s tells how to correct or accept the change",
-			status.SizeText(change.Bytes), s.Res, s.Node)
+			wording.SizeText(change.Bytes), s.Res, s.Node)
 	}
 }
 
-// WrongBlocksError returns the error of a clone or a backup that has such chunks, because no member had them right.
-func WrongBlocksError(result string) error {
+// wrongBlocksError returns the error of a clone or a backup that has such chunks, because no member had them right.
+func wrongBlocksError(result string) error {
 	return refusal.Salvaged.New("check its data before you use it",
 		"%s has blocks that contradict their scrub checksums, because no reachable member has the verified content", result)
 }
 
-// MayLackWrites reports whether this node can lack writes although no primary has given its position. Without a
+// mayLackWrites reports whether this node can lack writes although no primary has given its position. Without a
 // designated primary, nothing is written, and the links tell what it lacks.
-func MayLackWrites(s *control.Session) bool {
+func mayLackWrites(s *control.Session) bool {
 	c := s.Status()
 	return c.Designated() != "" || c.Amounts(s.Node).WorkRest() > 0
 }
@@ -239,8 +240,8 @@ func MayLackWrites(s *control.Session) bool {
 // delayMargin is the lag, in seconds, that replay may add to its delay.
 const delayMargin = 60
 
-// LagsAsIntended reports whether only its replay delay keeps the copy of this node behind.
-func LagsAsIntended(s *control.Session) bool {
+// lagsAsIntended reports whether only its replay delay keeps the copy of this node behind.
+func lagsAsIntended(s *control.Session) bool {
 	c := s.Status()
 	delay := schema.ReplayDelay.Of(s.Res, s.Node).Get(s.Tree)
 	lag := c.Report(s.Node).Replay.Lag

@@ -22,9 +22,9 @@ import (
 // A new replica overwrites its disk. This file tells the disks with other data from those that are empty, were the disk
 // of this replica before, or were seeded from the primary.
 
-// ConfirmOverwrite needs consent to make disks a replica if they have other data than that of their volumes. It names all
+// confirmOverwrite needs consent to make disks a replica if they have other data than that of their volumes. It names all
 // such disks at once, because --yes accepts them all.
-func ConfirmOverwrite(ctx context.Context, s *control.Session, disks ...rules.Disk) error {
+func confirmOverwrite(ctx context.Context, s *control.Session, disks ...rules.Disk) error {
 	var effects, paths []string
 	for _, d := range disks {
 		if effect := describeOverwrite(ctx, s, d); effect != "" {
@@ -39,7 +39,7 @@ func ConfirmOverwrite(ctx context.Context, s *control.Session, disks ...rules.Di
 // describeOverwrite tells which data a replica on a disk would destroy; "" if that needs no consent.
 func describeOverwrite(ctx context.Context, s *control.Session, a rules.Disk) string {
 	if s.Host != s.Node || !s.Env.DiskPresent(a.Path) {
-		return "" // MeasureDisk reports that, unless a dry run has not made the file
+		return "" // measureDisk reports that, unless a dry run has not made the file
 	}
 	device := volume.DeviceName(s.Res, a.Volume)
 	sample, err := disksample.Take(s.Env.FS, a.Path)
@@ -98,8 +98,8 @@ func isSeeded(ctx context.Context, s *control.Session, a rules.Disk) (bool, erro
 	return answer.Seeded, nil
 }
 
-// DisksOfReplica returns the disks of the replica on this node; none if the command is about another host.
-func DisksOfReplica(s *control.Session) (disks []rules.Disk) {
+// disksOfReplica returns the disks of the replica on this node; none if the command is about another host.
+func disksOfReplica(s *control.Session) (disks []rules.Disk) {
 	if s.Host != s.Node {
 		return nil
 	}
@@ -111,9 +111,9 @@ func DisksOfReplica(s *control.Session) (disks []rules.Disk) {
 	return disks
 }
 
-// RememberFormerDisks records the content of the closed disks of a replica that has left, so that they can join again
+// rememberFormerDisks records the content of the closed disks of a replica that has left, so that they can join again
 // without consent. It also forgets those of deleted resources. A failure only costs that consent.
-func RememberFormerDisks(s *control.Session, disks []rules.Disk) {
+func rememberFormerDisks(s *control.Session, disks []rules.Disk) {
 	if s.DryRun {
 		return
 	}

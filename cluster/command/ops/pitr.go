@@ -15,6 +15,7 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/symlinktree"
@@ -112,8 +113,8 @@ func otherKeepers(s *control.Session) []string {
 	return slices.DeleteFunc(keepers(s), func(m string) bool { return m == s.Host })
 }
 
-// NeedRetention refuses unless this node keeps a recovery window.
-func NeedRetention(s *control.Session) error {
+// needRetention refuses unless this node keeps a recovery window.
+func needRetention(s *control.Session) error {
 	switch others := keepers(s); {
 	case slices.Contains(others, s.Node):
 		return nil
@@ -166,7 +167,7 @@ func LocalPointInTime(s *control.Session, text string) (timeline.PointInTime, er
 func keptPointInTime(s *control.Session, text string) (timeline.PointInTime, error) {
 	m, err := parsePointInTime(s, text)
 	if err == nil {
-		err = NeedRetention(s)
+		err = needRetention(s)
 	}
 	if lag := s.Status().Report(s.Node).Replay.Lag; err == nil && lag != nil {
 		if end := s.Env.Now().Add(-time.Duration(*lag * float64(time.Second))); m.Time.After(end.Add(lagTolerance)) {
@@ -243,11 +244,11 @@ func restorePointTime(s *control.Session, m job.RestorePointResult) (time.Time, 
 	}
 	age := "can lag by an unknown time"
 	if !m.Until.IsZero() {
-		age = "is up to " + status.SpanText(max(0, at.Sub(m.Until).Seconds())) + " old"
+		age = "is up to " + wording.SpanText(max(0, at.Sub(m.Until).Seconds())) + " old"
 		at = m.Until.In(at.Location())
 	}
 	stale := fmt.Sprintf("no primary has given its position, so the restore point has the position of %s, which %s", s.Host, age)
-	if !MayLackWrites(s) {
+	if !mayLackWrites(s) {
 		s.Warn("%s", stale)
 		return at, nil
 	}
@@ -294,7 +295,7 @@ func CurrentTimeline(ctx context.Context, s *control.Session) (timeline.Timeline
 	if err := checkSnapshotHost(ctx, s); err != nil {
 		return timeline.Timeline{}, err
 	}
-	if err := NeedRetention(s); err != nil {
+	if err := needRetention(s); err != nil {
 		return timeline.Timeline{}, err
 	}
 	if !s.DryRun && rules.CheckDiskHasPosition(s.Tree, s.Res, s.Host) == nil {

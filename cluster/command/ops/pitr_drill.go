@@ -9,8 +9,8 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/model/drill"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -78,6 +78,6 @@ func awaitDrill(ctx context.Context, s *control.Session, plan drill.Plan, reques
 		return refusal.New(hint, "the drill has failed: %s", state.Failure)
 	}
 	took := schema.Rehearsed.Of(s.Res, s.Host).Get(s.Tree).Took
-	s.Done("the drill of %s on %s has passed after %s", s.Res, s.Host, status.SpanText(took.Seconds()))
+	s.Done("the drill of %s on %s has passed after %s", s.Res, s.Host, wording.SpanText(took.Seconds()))
 	return nil
 }

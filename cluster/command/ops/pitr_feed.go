@@ -14,12 +14,12 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// FeedContent sends the whole content of a resource. It is called again after a restart of marsd.
-type FeedContent func(context.Context, *job.FeedClient) error
+// feedContent sends the whole content of a resource. It is called again after a restart of marsd.
+type feedContent func(context.Context, *job.FeedClient) error
 
-// WithFeed calls fill, which waits for job.Fill with the token, and meanwhile sends the content to marsd. An error
+// withFeed calls fill, which waits for job.Fill with the token, and meanwhile sends the content to marsd. An error
 // of the content ends fill, and is the result.
-func WithFeed(ctx context.Context, s *control.Session, token string, content FeedContent, fill func(context.Context) error) error {
+func withFeed(ctx context.Context, s *control.Session, token string, content feedContent, fill func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var failed error
 	var feeding sync.WaitGroup
@@ -41,7 +41,7 @@ func WithFeed(ctx context.Context, s *control.Session, token string, content Fee
 }
 
 // feedOnce returns when one connection has ended. If marsd has closed it, the answer to the request has the cause.
-func feedOnce(ctx context.Context, s *control.Session, state schema.FeedState, content FeedContent) error {
+func feedOnce(ctx context.Context, s *control.Session, state schema.FeedState, content feedContent) error {
 	conn, err := s.Env.Dial(ctx, "unix", state.Socket)
 	if errors.Is(err, os.ErrPermission) {
 		return err

@@ -81,19 +81,19 @@ func confirmUnprotect(s *control.Session) error {
 	return s.RequireConsent(hazard)
 }
 
-// CheckNotDeleted refuses to change the protected last copy of a deleted resource.
-func CheckNotDeleted(s *control.Session) error {
+// checkNotDeleted refuses to change the protected last copy of a deleted resource.
+func checkNotDeleted(s *control.Session) error {
 	if _, err := s.Tree.Rescan(schema.MemberLocalDir.Of(s.Res, s.Node).Path); err != nil || !trust.KeepsDeleted(s.Tree, s.Res, s.Host) {
 		return err
 	}
 	return refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", s.Res), "it was deleted, and %s protects its last copy", s.Host)
 }
 
-// CheckOrderable refuses to change the replica of another host that protects its recovery window. It also refuses for a
+// checkOrderable refuses to change the replica of another host that protects its recovery window. It also refuses for a
 // protected replica to which no member sends data: its resync would never finish, and its recovery window cannot be
 // opened meanwhile.
-func CheckOrderable(s *control.Session) error {
-	if err := CheckNotDeleted(s); err != nil {
+func checkOrderable(s *control.Session) error {
+	if err := checkNotDeleted(s); err != nil {
 		return err
 	}
 	if trust.KeepsRemoved(s.Tree, s.Res, s.Host) {

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/storage/eventlog"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -44,7 +46,7 @@ func (f FailoverTest) Run(ctx context.Context, s *control.Session) error {
 	var result schema.Rehearsal
 	var position string
 	valid := false
-	err := WithSnapshot(ctx, s, SnapshotOptions{Writable: true, ForDrill: f.Scheduled}, func(snap status.SnapshotReport) {
+	err := withSnapshot(ctx, s, SnapshotOptions{Writable: true, ForDrill: f.Scheduled}, func(snap status.SnapshotReport) {
 		begin := s.Env.Clock()
 		result.Code, valid = f.Test(snap)
 		result.Took, position = s.Env.Clock().Sub(begin), snap.Position
@@ -61,7 +63,7 @@ func (f FailoverTest) Run(ctx context.Context, s *control.Session) error {
 	if err := f.record(s, result, nil); err != nil {
 		return err
 	}
-	s.Done("the failover test of %s on %s has %s after %s", s.Res, s.Host, verdictOf(result), status.SpanText(result.Took.Seconds()))
+	s.Done("the failover test of %s on %s has %s after %s", s.Res, s.Host, verdictOf(result), wording.SpanText(result.Took.Seconds()))
 	return nil
 }
 
@@ -93,8 +95,27 @@ func verdictOf(result schema.Rehearsal) string {
 }
 
 // Rehearse runs a failover test of a command or a program.
-func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) error {
-	return typedTest(s, test).Run(ctx, s)
+// The timeout of the session limits all steps but test. If ctx ends during test, no result is recorded.
+func Rehearse(ctx context.Context, s *control.Session, test func(status.SnapshotReport) error) error {
+	limited, cancel := s.Within(ctx, s.Timeout)
+	defer cancel()
+	var failed error
+	err := typedTest(s, func(r status.SnapshotReport) (code int, valid bool) {
+		failed = cmp.Or(test(r), context.Cause(ctx))
+		return exitCodeOf(failed), ctx.Err() == nil
+	}).Run(limited, s)
+	return cmp.Or(err, failed)
+}
+
+func exitCodeOf(err error) int {
+	var exit interface{ ExitCode() int }
+	switch {
+	case err == nil:
+		return 0
+	case errors.As(err, &exit) && exit.ExitCode() > 0:
+		return exit.ExitCode()
+	}
+	return 1
 }
 
 // FailDrill records that such a test could not run its command, and returns the cause.

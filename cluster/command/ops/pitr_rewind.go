@@ -17,6 +17,7 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/storage/timeline"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -37,7 +38,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 	}
 	s.Inform("%s has %s at %s, with the writes up to %s",
 		result.Source, s.Res, result.At, timeline.ExactText(result.Time.In(s.Env.Now().Location())))
-	s.Inform("the rollback compares %s that may have changed since, and writes what differs", status.SizeText(result.Data+result.Zeroes))
+	s.Inform("the rollback compares %s that may have changed since, and writes what differs", wording.SizeText(result.Data+result.Zeroes))
 	at, err := logfile.ParsePosition(result.At)
 	if err != nil {
 		return result, err
@@ -75,7 +76,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		s.Warn("the data came from %s instead of %s, whose recovery window differs from the majority or was not available", result.Source, planned)
 	}
 	doubt := reportWrongRecoveryWindow(s, result.Source, at)
-	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, status.SizeText(result.Written))
+	s.Done("%s has the content of %s again; %s have differed", s.Res, result.At, wording.SizeText(result.Written))
 	if result.Undo != "" {
 		s.Inform("to undo this: marsadm rewind %s --to %s", s.Res, input.ShellWord(result.Undo))
 		s.Inform("that snapshot takes space until: marsadm snapshot-delete %s %s", s.Res, input.ShellWord(result.Undo))
@@ -86,7 +87,7 @@ func Rewind(ctx context.Context, s *control.Session, to string) (result schema.R
 		return result, cmp.Or(err, doubt)
 	}
 	return result, refusal.Salvaged.New("the log of marsd on "+result.Source+" lists the ranges; check the file system before you use it",
-		"the rollback has left out %s that %s lacks of that point in time", status.SizeText(result.Lacking), result.Source)
+		"the rollback has left out %s that %s lacks of that point in time", wording.SizeText(result.Lacking), result.Source)
 }
 
 // measureRewind asks marsd for the amount of a rollback. That changes nothing, so a dry run asks, too.
@@ -122,12 +123,12 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	if schema.Rewinding.Of(s.Res, s.Host).Get(s.Tree).Phase != schema.RewindStuck {
-		if err := Admit(ctx, s, exclusion.Rewind); err != nil {
+		if err := admit(ctx, s, exclusion.Rewind); err != nil {
 			return err
 		}
 	}
 	if service.IsActive(s.Tree, s.Res, s.Host) { // marsd refuses if the device has another user
-		if err := CheckOutsideMounts(s, s.Host); err != nil {
+		if err := checkOutsideMounts(s, s.Host); err != nil {
 			return err
 		}
 		s.Inform("the service of %s stops for the rollback, and starts again", s.Res)
@@ -139,7 +140,7 @@ func checkRewind(ctx context.Context, s *control.Session) error {
 		}
 		return nil
 	}
-	return AwaitFree(ctx, s, s.Host, false)
+	return awaitFree(ctx, s, s.Host, false)
 }
 
 // checkRewindSource refuses, unless forced, to take the old content from a member whose copy has differed.
@@ -198,14 +199,14 @@ func awaitRewound(ctx context.Context, s *control.Session) error {
 	if err != nil {
 		return err
 	}
-	WarnRefusedClients(s)
-	if err := AwaitFuse(ctx, s); err != nil {
+	warnRefusedClients(s)
+	if err := awaitFuse(ctx, s); err != nil {
 		return err
 	}
 	if !schema.Primary.Of(s.Res).Is(s.Tree, s.Host) {
 		return nil
 	}
-	return AwaitService(ctx, s)
+	return awaitService(ctx, s)
 }
 
 // rewindWarnings returns what a rollback does not restore. The resource has the layout l now, and had size bytes of it
@@ -222,7 +223,7 @@ func rewindWarnings(r symlinktree.Resource, l volume.Layout, size int64, at logf
 			list = append(list, name+" did not exist then; it keeps its content, which may not fit that of the other volumes")
 		case had < v.Size:
 			list = append(list, fmt.Sprintf("%s had %s then; it keeps its size of %s, and the content of the rest",
-				name, status.SizeText(had), status.SizeText(v.Size)))
+				name, wording.SizeText(had), wording.SizeText(v.Size)))
 		}
 	}
 	switch {

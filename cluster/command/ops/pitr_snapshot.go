@@ -27,8 +27,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package has the commands about snapshots and point-in-time recovery: retention, restore points, protection,
-// failover tests and rollbacks.
+// The code in pitr*.go has the commands about snapshots and point-in-time recovery: retention, restore points,
+// protection, failover tests and rollbacks.
 
 // SnapshotOptions describe a snapshot.
 type SnapshotOptions struct {
@@ -76,7 +76,7 @@ func pointInTimeHint(s *control.Session) string {
 // run.
 func takeSnapshot(
 	ctx context.Context, s *control.Session, order schema.SnapshotRequest,
-) (r *SnapshotRequest, taken status.SnapshotReport, err error) {
+) (r *snapshotRequest, taken status.SnapshotReport, err error) {
 	if err := snapshot.CheckName(order.Name); err != nil {
 		return nil, taken, refusal.Usage("%v", err)
 	}
@@ -155,9 +155,9 @@ func addedMeanwhile(s *control.Session, taken status.SnapshotReport, accepted []
 // releaseTimeout limits the wait for the deletion of a temporary snapshot, which also follows an interruption.
 const releaseTimeout = time.Minute
 
-// WithSnapshot takes a temporary snapshot, calls use, and deletes the snapshot. ctx limits only the wait for it. If the
+// withSnapshot takes a temporary snapshot, calls use, and deletes the snapshot. ctx limits only the wait for it. If the
 // snapshot has ended meanwhile, the error says so, and the result of use is worthless. A dry run does not call use.
-func WithSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, use func(status.SnapshotReport)) error {
+func withSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, use func(status.SnapshotReport)) error {
 	prefix, releasing := "tmp-", context.Background()
 	if o.ForDrill {
 		prefix, releasing = drill.SnapshotPrefix, ctx
@@ -296,8 +296,8 @@ func recountUsers(s *control.Session) {
 // rewindUsersTimeout is how long a command waits until marsd has noticed that the last user of a snapshot has ended.
 const rewindUsersTimeout = 3 * time.Second
 
-// CheckSnapshotsUnused refuses to close a disk without Force while one of its snapshots is in use.
-func CheckSnapshotsUnused(ctx context.Context, s *control.Session) error {
+// checkSnapshotsUnused refuses to close a disk without Force while one of its snapshots is in use.
+func checkSnapshotsUnused(ctx context.Context, s *control.Session) error {
 	_, used := rules.LiveSnapshots(s.Tree, s.Res, s.Host)
 	if used == "" || !s.HostRuns() {
 		return nil
@@ -322,9 +322,9 @@ func CheckSnapshotsUnused(ctx context.Context, s *control.Session) error {
 	return refusal.InUse.New("umount it and disconnect its clients; with --force they get I/O errors", "%s", used)
 }
 
-// FateOfSnapshots returns the sentence that says what an operation does to the snapshots of the host; none if the host
+// fateOfSnapshots returns the sentence that says what an operation does to the snapshots of the host; none if the host
 // has no snapshots.
-func FateOfSnapshots(s *control.Session, fate string) []string {
+func fateOfSnapshots(s *control.Session, fate string) []string {
 	names, _ := rules.LiveSnapshots(s.Tree, s.Res, s.Host)
 	if len(names) == 0 {
 		return nil
@@ -332,9 +332,9 @@ func FateOfSnapshots(s *control.Session, fate string) []string {
 	return control.Effect("the snapshots of %s on %s %s: %s", s.Res, s.Host, fate, rules.Words(names))
 }
 
-// TellSnapshots reports a fate of the snapshots that loses nothing.
-func TellSnapshots(s *control.Session, fate string) {
-	for _, sentence := range FateOfSnapshots(s, fate) {
+// tellSnapshots reports a fate of the snapshots that loses nothing.
+func tellSnapshots(s *control.Session, fate string) {
+	for _, sentence := range fateOfSnapshots(s, fate) {
 		s.Inform("%s", sentence)
 	}
 }
@@ -354,4 +354,14 @@ func reportWrongRecoveryWindow(s *control.Session, host string, at logfile.Posit
 		return refusal.Salvaged.New("check the data before you use it", "%v", err)
 	}
 	return nil
+}
+
+// UseSnapshot is withSnapshot for a user. It returns the error of use, or else the doubt about the content.
+func UseSnapshot(ctx context.Context, s *control.Session, o SnapshotOptions, use func(status.SnapshotReport) error) error {
+	var failed, doubt error
+	err := withSnapshot(ctx, s, o, func(r status.SnapshotReport) {
+		doubt = ReportSnapshotDoubt(s, r)
+		failed = use(r)
+	})
+	return cmp.Or(err, failed, doubt)
 }

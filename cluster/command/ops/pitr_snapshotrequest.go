@@ -10,8 +10,8 @@ import (
 	"mars/symlinktree"
 )
 
-// SnapshotRequest is a request about a snapshot. After Withdraw, marsd deletes a temporary snapshot.
-type SnapshotRequest struct {
+// snapshotRequest is a request about a snapshot. After Withdraw, marsd deletes a temporary snapshot.
+type snapshotRequest struct {
 	*control.Request
 	s     *control.Session
 	token string
@@ -28,30 +28,30 @@ func checkSnapshotHost(ctx context.Context, s *control.Session) error {
 
 // requestSnapshot writes a request that makes the described change, and renews it until Withdraw. It returns nil in a
 // dry run.
-func requestSnapshot(s *control.Session, change string, value schema.SnapshotRequest) (r *SnapshotRequest, err error) {
+func requestSnapshot(s *control.Session, change string, value schema.SnapshotRequest) (r *snapshotRequest, err error) {
 	if err := s.Announce(change); err != nil || s.DryRun {
 		return nil, err
 	}
-	r = &SnapshotRequest{s: s, token: rand.Text(), value: value}
+	r = &snapshotRequest{s: s, token: rand.Text(), value: value}
 	if r.Request, err = s.Lease(r.link().To(value)); err != nil {
 		return nil, err
 	}
 	return r, nil
 }
 
-func (r *SnapshotRequest) link() *schema.Link[schema.SnapshotRequest] {
+func (r *snapshotRequest) link() *schema.Link[schema.SnapshotRequest] {
 	return schema.SnapshotAsk.Of(r.s.Node, string(r.s.Res), r.token)
 }
 
 // write replaces the content of the request.
-func (r *SnapshotRequest) write(order schema.SnapshotOrder) error {
+func (r *snapshotRequest) write(order schema.SnapshotOrder) error {
 	r.value.Order = order
 	_, text := r.link().To(r.value)
 	return r.Change(text)
 }
 
 // Await returns the final answer of marsd. The answer to an earlier request, if it has that verdict, does not count.
-func (r *SnapshotRequest) Await(ctx context.Context, what string, earlier schema.SnapshotVerdict) (a schema.SnapshotAnswer, err error) {
+func (r *snapshotRequest) Await(ctx context.Context, what string, earlier schema.SnapshotVerdict) (a schema.SnapshotAnswer, err error) {
 	link := schema.SnapshotReply.Of(r.s.Node, string(r.s.Res), r.token)
 	err = r.AwaitWorker(ctx, what, func(t *symlinktree.Snapshot) (bool, string) {
 		a = link.Get(t)

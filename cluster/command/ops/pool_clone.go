@@ -14,6 +14,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -22,6 +23,7 @@ import (
 // Clone creates a resource in pools from a point in time that this node has of the session's resource; "": the present.
 // This node becomes its primary. q tells where the replicas go. An incomplete clone of the same resource is continued.
 func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Request) error {
+	q.Copies = cmp.Or(q.Copies, len(q.Nodes), 2)
 	target := s.For(name)
 	if err := checkClone(s, target, at, q); err != nil {
 		return err
@@ -33,7 +35,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 	q.Clone.Source = string(s.Res)
 	var failed error
 	complete := false
-	err := WithSnapshot(ctx, s, SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
+	err := withSnapshot(ctx, s, SnapshotOptions{At: at}, func(snap status.SnapshotReport) {
 		q.Size = snap.SizeBytes
 		q.Clone.Snapshot = snap.Name
 		q.Clone.Moment = repeatable(s, at, snap)
@@ -49,7 +51,7 @@ func Clone(ctx context.Context, s *control.Session, name, at string, q pool.Requ
 		if complete {
 			s.Done("%s has the content of %s on %s at %s", name, s.Res, s.Node, snap.Position)
 			tellUncloned(s, target.Res)
-			WarnChangedSource(s)
+			warnChangedSource(s)
 			failed = refusal.Join([]error{failed, ReportSnapshotDoubt(s, snap)})
 		}
 	})
@@ -122,13 +124,13 @@ func confirmLag(s *control.Session) error {
 	case rules.Serves(s.Tree, s.Res, s.Node):
 		return nil
 	case lag != nil && *lag >= 1:
-		stale = fmt.Sprintf("%s lags by %s, so the clone lacks the latest writes", s.Node, status.SpanText(*lag))
+		stale = fmt.Sprintf("%s lags by %s, so the clone lacks the latest writes", s.Node, wording.SpanText(*lag))
 	case primary != "" && c.Silent(primary):
 		stale = fmt.Sprintf("the primary %s is unreachable, so the clone can lack the latest writes", primary)
 	default:
 		return nil
 	}
-	if LagsAsIntended(s) {
+	if lagsAsIntended(s) {
 		s.Warn("%s", stale)
 		return nil
 	}
@@ -162,7 +164,7 @@ func repeatable(s *control.Session, at string, snap status.SnapshotReport) strin
 func planClone(ctx context.Context, s, target *control.Session, q pool.Request) error {
 	q.Size = schema.Layout.Of(s.Res).Get(s.Tree).SizeOf(volume.First)
 	if !schema.Placed.Of(target.Res).Exists(s.Tree) {
-		if err := Provision(ctx, target, q); err != nil {
+		if err := provision(ctx, target, q); err != nil {
 			return err
 		}
 	}
@@ -189,7 +191,7 @@ func provisionClone(ctx context.Context, s *control.Session, q pool.Request, fur
 	if _, begun := schema.CloneOf(s.Tree, s.Res); begun {
 		err = finishProvision(ctx, s, pool.Replicas(s.Tree, s.Res), nil)
 	} else {
-		err = Provision(ctx, s, q)
+		err = provision(ctx, s, q)
 	}
 	if err != nil {
 		return err

@@ -2,7 +2,9 @@ package ops
 
 import (
 	"context"
+	"math"
 	"slices"
+	"time"
 
 	"mars/cluster/command/change"
 	"mars/cluster/command/control"
@@ -149,3 +151,27 @@ func ResetPool(ctx context.Context, s *control.Session, name string) error {
 	}
 	return err
 }
+
+// CopiesChange is a change of the number of copies. The settings that are nil stay as they are.
+type CopiesChange struct {
+	Copies       int
+	Pool, Spread *string
+	ReplaceAfter *time.Duration
+}
+
+// Edit is the argument of SetCopies for the change.
+func (c CopiesChange) Edit(w *schema.CopyPolicy) {
+	w.Copies = c.Copies
+	if c.Pool != nil {
+		w.Pool = *c.Pool
+	}
+	if c.Spread != nil {
+		w.Spread = *c.Spread
+	}
+	if c.ReplaceAfter != nil {
+		w.ReplaceAfter = WholeSeconds(*c.ReplaceAfter)
+	}
+}
+
+// WholeSeconds rounds a duration up, as the links of pools store it.
+func WholeSeconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }

@@ -8,9 +8,9 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/model/member"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/storage/extent"
 	"mars/symlinktree"
 )
@@ -58,13 +58,13 @@ func (c *copying) leaveLog(ctx context.Context) error {
 	})
 }
 
-// LossError is the result of a complete copy whose source lacks so many bytes. It is nil for none.
-func LossError(r symlinktree.Resource, lacking int64) error {
+// lossError is the result of a complete copy whose source lacks so many bytes. It is nil for none.
+func lossError(r symlinktree.Resource, lacking int64) error {
 	if lacking == 0 {
 		return nil
 	}
 	return refusal.Salvaged.New(fmt.Sprintf("marsadm why %s lists the ranges", r),
-		"the source lacks %s, so reads of %s fail there until they are written", status.SizeText(lacking), r)
+		"the source lacks %s, so reads of %s fail there until they are written", wording.SizeText(lacking), r)
 }
 
 // translated returns the addresses that ranges of one layout have in another one with the same volumes.

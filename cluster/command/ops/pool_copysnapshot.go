@@ -98,7 +98,7 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 }
 
 // finish declares the clone complete when all its disks have the copy, because a partial copy matches no point in time
-// of the source. It returns when the device is there, with a LossError if the source lacks ranges.
+// of the source. It returns when the device is there, with a lossError if the source lacks ranges.
 func (c *copying) finish(ctx context.Context) error {
 	err := c.awaitEachReplica(ctx, "has the data", func(host string) string {
 		if at := schema.Replay.Of(c.Res, host).Get(c.Tree).Start(); extent.After(c.end, at) {
@@ -123,9 +123,9 @@ func (c *copying) finish(ctx context.Context) error {
 		return err
 	}
 	if c.hasWrongBlocks {
-		return refusal.Join([]error{LossError(c.Res, c.lost.Bytes()), WrongBlocksError(string(c.Res))})
+		return refusal.Join([]error{lossError(c.Res, c.lost.Bytes()), wrongBlocksError(string(c.Res))})
 	}
-	return LossError(c.Res, c.lost.Bytes())
+	return lossError(c.Res, c.lost.Bytes())
 }
 
 // awaitEachReplica waits until lacks returns "" for the host of each replica. state is what such a host has reached.
@@ -145,7 +145,7 @@ func (c *copying) awaitEachReplica(ctx context.Context, state string, lacks func
 		r := all[i]
 		done[r.Host] = true
 		if err := awaitReplicas(ctx, c.Measuring(control.CatchUp(r.Host)), r.Host+" "+state, []schema.PlacedReplica{r}, missing); err != nil {
-			return WithHint(err, fmt.Sprintf("marsadm why %s", c.Res))
+			return withHint(err, fmt.Sprintf("marsadm why %s", c.Res))
 		}
 	}
 }

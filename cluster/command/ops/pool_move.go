@@ -18,7 +18,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package has the commands about pools: placement, moves and the number of copies.
+// The code in pool*.go has the commands about pools: placement, moves and the number of copies.
 
 // MoveReplica adds a replica in a pool, waits until it has caught up, and then removes the replica of m.From. The new member
 // is promoted if m.From is the primary.
@@ -41,7 +41,7 @@ func MoveReplica(ctx context.Context, s *control.Session, m rules.Move) error {
 	if !rules.HasReplica(s.Tree, s.Res, m.From) {
 		return repeatedMove(s, m)
 	}
-	if err := CheckArchiveHandOver(s, m.From); err != nil {
+	if err := checkArchiveHandOver(s, m.From); err != nil {
 		return err
 	}
 	if other := rules.OppositeRemoval(s.Tree, s.Res, m); other != "" {
@@ -79,7 +79,7 @@ func MoveReplica(ctx context.Context, s *control.Session, m rules.Move) error {
 	} else if err = awaitTarget(ctx, s, keeper); err == nil {
 		err = finishMove(ctx, s, m, keeper)
 	}
-	return WithHint(err, fmt.Sprintf("repeat the command; marsadm move %s %s %s cancels the move", s.Res, m.To, m.From))
+	return withHint(err, fmt.Sprintf("repeat the command; marsadm move %s %s %s cancels the move", s.Res, m.To, m.From))
 }
 
 // reverseRemoval handles the replica of host, which an interrupted command has begun to remove in favour of keeper. A
@@ -188,7 +188,7 @@ func finishMove(ctx context.Context, s *control.Session, m rules.Move, keeper st
 		return err
 	}
 	if to, moving := schema.Placed.Of(s.Res).Get(s.Tree).Replacing(m.From); moving {
-		if err := HandOverArchive(ctx, s, m.From, to.Host); err != nil {
+		if err := handOverArchive(ctx, s, m.From, to.Host); err != nil {
 			return err
 		}
 	}
@@ -276,7 +276,7 @@ func prepareRemoval(ctx context.Context, s *control.Session, m rules.Move, silen
 	if err := s.Apply(rules.PlanRemoval(s.Tree, s.Res, m)); err != nil {
 		return err
 	}
-	err := CloseDisk(ctx, from, schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached)
+	err := closeDisk(ctx, from, schema.IsSyncing, schema.IsCopying, schema.IsReplaying, schema.IsAttached)
 	if err == nil {
 		_, err = askMovable(ctx, from, m.From) // it has published the end of its log now
 	}
@@ -298,9 +298,9 @@ func prepareRemoval(ctx context.Context, s *control.Session, m rules.Move, silen
 // takeRoleForCopy makes the host primary. The resync of a third member must not keep the move from finishing.
 func takeRoleForCopy(ctx context.Context, s *control.Session, m rules.Move) error {
 	if m.Live {
-		return LiveHandover(ctx, s, m.MaxPause, true)
+		return liveHandover(ctx, s, m.MaxPause, true)
 	}
-	return Primary(ctx, s, true)
+	return primary(ctx, s, true)
 }
 
 // Evacuate moves all replicas of m.From to other nodes, and keeps new ones away. After a failure it

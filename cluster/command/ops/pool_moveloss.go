@@ -30,9 +30,9 @@ func compareMoved(ctx context.Context, s *control.Session, m rules.Move) error {
 			return nil
 		}
 		joins = verifystate.Read(s.Tree, s.Res).Active() // that scrub may have begun without the new replica
-		order, err := OrderVerify(ctx, s, schema.VerifyCompare, "")
+		order, err := orderVerify(ctx, s, schema.VerifyCompare, "")
 		if err == nil {
-			err = AwaitVerify(ctx, s, order.Token)
+			err = awaitVerify(ctx, s, order.Token)
 		}
 		if _, refused := errors.AsType[*refusal.Error](err); refused {
 			s.Warn("the copies of %s were not compared: %v", s.Res, err)
@@ -61,12 +61,12 @@ func checkMoveLoss(s *control.Session, to schema.PlacedReplica) error {
 	if obstacle != nil {
 		kinds |= loss.Snapshots | loss.RecoveryWindow
 	}
-	lost := LossOn(s, kinds, to.Replaces)
+	lost := lossOn(s, kinds, to.Replaces)
 	if err := RefuseLoss(s, lost, obstacle); err != nil {
 		return err
 	}
 	if s.DryRun || s.NoWait { // else the end of the membership states it
-		WarnLoss(s, LossOn(s, kinds|loss.KeptSectors|loss.OutnumberedBlocks, to.Replaces))
+		warnLoss(s, lossOn(s, kinds|loss.KeptSectors|loss.OutnumberedBlocks, to.Replaces))
 	}
 	if s.DryRun && obstacle == nil && hasRecoveryWindow(s, to.Replaces) {
 		s.Plan("would copy the snapshots and the recovery window of %s to %s", to.Replaces, to.Host)
@@ -99,14 +99,14 @@ func transferRecoveryWindow(ctx context.Context, s *control.Session, m rules.Mov
 	if !moving || !schema.Disk.Of(s.Res, m.From).Exists(s.Tree) {
 		return nil
 	}
-	if err := RefuseLoss(s, LossOn(s, loss.Blocks, m.From), nil); err != nil || !hasRecoveryWindow(s, m.From) {
+	if err := RefuseLoss(s, lossOn(s, loss.Blocks, m.From), nil); err != nil || !hasRecoveryWindow(s, m.From) {
 		return err
 	}
 	obstacle := transferObstacle(s, to)
 	if obstacle == nil {
 		earlier := to.Transfer != "" && !schema.TransferTo(s.Tree, s.Res, to).Ended()
 		report, err := awaitTransfer(ctx, s, to)
-		if err == nil && report.Phase == schema.TransferDone && earlier && len(LossOn(s, loss.Snapshots, m.From)) > 0 {
+		if err == nil && report.Phase == schema.TransferDone && earlier && len(lossOn(s, loss.Snapshots, m.From)) > 0 {
 			return transferRecoveryWindow(ctx, s, m) // the transfer of an earlier command lacks the snapshots that were taken since
 		}
 		if err != nil || report.Phase == schema.TransferDone {
@@ -114,7 +114,7 @@ func transferRecoveryWindow(ctx context.Context, s *control.Session, m rules.Mov
 		}
 		obstacle = errors.New(report.Text)
 	}
-	return RefuseLoss(s, LossOn(s, loss.Snapshots|loss.RecoveryWindow, m.From), obstacle)
+	return RefuseLoss(s, lossOn(s, loss.Snapshots|loss.RecoveryWindow, m.From), obstacle)
 }
 
 // awaitTransfer requests a transfer unless one runs, and waits for its end. It waits for an old replica that holds its
@@ -129,7 +129,7 @@ func awaitTransfer(ctx context.Context, s *control.Session, to schema.PlacedRepl
 	from := to.Replaces
 	held := !schema.Connect.Of(s.Res, from).Get(s.Tree) || !schema.AllowReplay.Of(s.Res, from).Get(s.Tree) ||
 		schema.ReplayDelay.Of(s.Res, from).Get(s.Tree) > 0
-	skipsWait := held && (s.Force || len(LossOn(s, loss.Snapshots|loss.RecoveryWindow, from)) == 0)
+	skipsWait := held && (s.Force || len(lossOn(s, loss.Snapshots|loss.RecoveryWindow, from)) == 0)
 	what := fmt.Sprintf("%s has the snapshots and the recovery window of %s", to.Host, from)
 	err = awaitReplicas(ctx, s.Measuring(control.InWords), what, []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
 		now, _ := schema.Placed.Of(s.Res).Get(s.Tree).On(to.Host) // another command may have requested a transfer, or ended the move
@@ -166,7 +166,7 @@ func awaitProtection(ctx context.Context, s *control.Session, host string) error
 	if !to.Protect {
 		return nil
 	}
-	wait, cancel := s.Within(ctx, LeaveGrace)
+	wait, cancel := s.Within(ctx, leaveGrace)
 	defer cancel()
 	if awaitReplicas(wait, s, host+" protects its recovery window", []schema.PlacedReplica{to}, func(schema.PlacedReplica) string {
 		if schema.Protected.Of(s.Res, host).Get(s.Tree) {
@@ -185,11 +185,11 @@ func awaitProtection(ctx context.Context, s *control.Session, host string) error
 
 // planOldDisks releases the pool disks of the old replica, or keeps them if they can have the only right content.
 func planOldDisks(s *control.Session, m rules.Move) []change.Op {
-	if rules.NeedsComparison(s.Tree, s.Res, m) || len(LossOn(s, loss.Blocks, m.From)) > 0 {
+	if rules.NeedsComparison(s.Tree, s.Res, m) || len(lossOn(s, loss.Blocks, m.From)) > 0 {
 		s.Warn("%s keeps its disks of %s, because no scrub has proven the copy of %s equal to them", m.From, s.Res, m.To)
 		return rules.PlanKeepMoved(s.Tree, s.Res, m.From)
 	}
-	if len(LossOn(s, loss.OutnumberedBlocks, m.From)) > 0 {
+	if len(lossOn(s, loss.OutnumberedBlocks, m.From)) > 0 {
 		s.Warn("%s keeps its disks of %s, because only an unverified copy has outvoted them", m.From, s.Res)
 		return rules.PlanKeepMoved(s.Tree, s.Res, m.From)
 	}

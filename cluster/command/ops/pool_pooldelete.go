@@ -18,13 +18,13 @@ import (
 // DeletePooledResource deletes a resource. If it has replicas in pools, their nodes delete the disks.
 func DeletePooledResource(ctx context.Context, s *control.Session, inUse bool) error {
 	if end := membership.Deletion(s.Tree, s.Res); end.State == membership.Decided {
-		if err := RepeatEnd(ctx, s, end); err != nil || s.NoWait || !s.DaemonRuns() {
+		if err := repeatEnd(ctx, s, end); err != nil || s.NoWait || !s.DaemonRuns() {
 			return err
 		}
 		return awaitReleased(ctx, s)
 	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
-		return DeleteResource(ctx, s, inUse)
+		return deleteResource(ctx, s, inUse)
 	}
 	s = s.Quietly()
 	members := symlinktree.Members(s.Tree, s.Res)
@@ -37,14 +37,14 @@ func DeletePooledResource(ctx context.Context, s *control.Session, inUse bool) e
 		return err
 	}
 	for _, m := range members {
-		if err := CheckSnapshotsUnused(ctx, s.On(m)); err != nil {
+		if err := checkSnapshotsUnused(ctx, s.On(m)); err != nil {
 			return err
 		}
 	}
 	if err := confirmDeletion(s, members); err != nil {
 		return err
 	}
-	if err := CloseForDeletion(ctx, s, func() error { return askDeviceClosed(ctx, s, inUse) }); err != nil {
+	if err := closeForDeletion(ctx, s, func() error { return askDeviceClosed(ctx, s, inUse) }); err != nil {
 		return err
 	}
 	return deleteClosed(ctx, s)
@@ -56,7 +56,7 @@ func confirmDeletion(s *control.Session, members []string) error {
 		return nil
 	}
 	return s.RequireConsent(control.Hazard{
-		Effects:  append(LossSentences(s, DeletionLoss(s)), lossOfMixedDisks(s, members)...),
+		Effects:  append(lossSentences(s, deletionLoss(s)), lossOfMixedDisks(s, members)...),
 		Question: fmt.Sprintf("Delete %s on all nodes?", s.Res),
 	})
 }
@@ -89,8 +89,8 @@ func deleteClosed(ctx context.Context, s *control.Session) error {
 	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) && len(symlinktree.Members(s.Tree, s.Res)) == 0 {
 		// The logs are left, and the links that members have published meanwhile.
-		rest := rules.PlanDelete(s.Tree.Snapshot(), s.Res, DeletableLogs(s))
-		if err := SparingSuccessor(s).Apply(rest); err != nil {
+		rest := rules.PlanDelete(s.Tree.Snapshot(), s.Res, deletableLogs(s))
+		if err := sparingSuccessor(s).Apply(rest); err != nil {
 			return err
 		}
 	}

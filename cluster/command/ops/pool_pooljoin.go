@@ -25,7 +25,7 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 	if !schema.Size.Of(s.Res).Exists(s.Tree) {
 		return refusal.NotFound.New(s.UnknownHint(), "there is no such resource")
 	}
-	if err := FinishMembership(ctx, s); err != nil {
+	if err := finishMembership(ctx, s); err != nil {
 		return err
 	}
 	if offer, _ := pool.OfferOf(s.Tree, s.Host, poolName); offer.Problem != "" {
@@ -48,7 +48,7 @@ func JoinInPool(ctx context.Context, s *control.Session, poolName string) error 
 		return refusal.Exists.New(fmt.Sprintf("marsadm move %s %s NODE moves the replica to a pool of another node, and can move it back", s.Res, s.Host),
 			"%s is a member already, with the disk %s", s.Host, schema.Disk.Of(s.Res, s.Host).Get(s.Tree))
 	}
-	WarnIfNotCallable(s)
+	warnIfNotCallable(s)
 	err := s.Alone(ctx, func() (err error) {
 		if !slices.Contains(rules.HostsOf(pool.Replicas(s.Tree, s.Res)), s.Host) {
 			_, err = beginMove(s, rules.Move{To: s.Host, Pool: poolName})
@@ -90,7 +90,7 @@ func leaveWithLostDisk(ctx context.Context, s *control.Session, poolName string)
 	if only := rules.LogsOnlyAt(t, s.Res, s.Host); only.Bytes > 0 && !rules.OnlyUnpublished(s.Status(), only, s.Host) && !s.Force {
 		return refusal.WouldLoseData.New("--force accepts the loss", "%s has writes that no other member has", s.Host)
 	}
-	if lost := LossOn(s, loss.Everything|loss.OutnumberedBlocks, s.Host); len(lost) > 0 && !s.Force {
+	if lost := lossOn(s, loss.Everything|loss.OutnumberedBlocks, s.Host); len(lost) > 0 && !s.Force {
 		return refusal.WouldLoseData.New("--force accepts the loss", "it would lose %v", lost)
 	}
 	if s.DryRun {

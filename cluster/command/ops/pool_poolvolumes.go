@@ -32,7 +32,7 @@ func onPrimary(ctx context.Context, s *control.Session, name string,
 			return refusal.New(fmt.Sprintf("on a member: marsadm failover %s", s.Res), "it has no primary that answers")
 		}
 		s := s.On(primary)
-		if err := AwaitOwnRole(ctx, s); err != nil {
+		if err := awaitOwnRole(ctx, s); err != nil {
 			return err
 		}
 		awaitSameVolumes(ctx, s, silent)
@@ -43,7 +43,7 @@ func onPrimary(ctx context.Context, s *control.Session, name string,
 // awaitBriefly waits briefly until missing returns "" for the hosts of the running replicas. The rules refuse the
 // command if that is not enough.
 func awaitBriefly(ctx context.Context, s *control.Session, what string, silent []string, missing func(host string) string) {
-	ctx, cancel := s.Within(ctx, RoleTimeout)
+	ctx, cancel := s.Within(ctx, roleTimeout)
 	defer cancel()
 	err := awaitReplicas(ctx, s, what, pool.AwaitedReplicas(s.Tree, s.Res), func(r schema.PlacedReplica) string {
 		if slices.Contains(silent, r.Host) || !schema.IsAttached.Of(s.Res, r.Host).Get(s.Tree) {
@@ -94,13 +94,16 @@ func orderDisks(ctx context.Context, s *control.Session, order schema.OrderedDis
 		}
 		return err
 	}
-	return WithHint(err, "repeat the command")
+	return withHint(err, "repeat the command")
 }
 
 // ResizePooled enlarges the pool disks of a volume, if it has some, and then the volume.
 func ResizePooled(ctx context.Context, s *control.Session, name string, size int64, keepContent bool) error {
+	if err := rules.CheckSize(size); err != nil {
+		return err
+	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
-		return Resize(ctx, s, name, size, keepContent)
+		return resize(ctx, s, name, size, keepContent)
 	}
 	if keepContent {
 		return refusal.New("leave --keep-content out", "the new part of a pool disk has no content to keep")
@@ -129,7 +132,7 @@ func ResizePooled(ctx context.Context, s *control.Session, name string, size int
 				return err
 			}
 		}
-		if err := Resize(ctx, s, name, size, false); err != nil {
+		if err := resize(ctx, s, name, size, false); err != nil {
 			return err
 		}
 		return s.Apply(rules.PlanWithdrawOrder(s.Tree, s.Res))
@@ -158,6 +161,9 @@ type NewVolume struct {
 
 // AddPoolVolume adds a volume of zeroes, with a new disk for each replica in a pool.
 func AddPoolVolume(ctx context.Context, s *control.Session, wanted NewVolume) error {
+	if err := cmp.Or(rules.CheckVolumeName(wanted.Name), rules.CheckSize(wanted.Size)); err != nil {
+		return err
+	}
 	name, size := wanted.Name, wanted.Size
 	hint := fmt.Sprintf("name a disk: marsadm add-volume %s %s DISK", s.Res, name)
 	return onPrimary(ctx, s, name, func(s *control.Session, in rules.LayoutInput) error {
@@ -177,18 +183,18 @@ func AddPoolVolume(ctx context.Context, s *control.Session, wanted NewVolume) er
 			if err := s.Apply(planVolumeService(s, wanted)); err != nil {
 				return err
 			}
-			if err := OrderLayout(ctx, s, next); err != nil {
+			if err := orderLayout(ctx, s, next); err != nil {
 				return err
 			}
 		}
 		if order := schema.DiskOrder.Of(s.Res); order.Get(s.Tree).Volume == name && !s.NoWait {
-			doneOrderErr := DeleteDoneOrder(s)
+			doneOrderErr := deleteDoneOrder(s)
 			diskOrderErr := s.Apply([]change.Op{change.Delete(order.Path)})
 			if err := cmp.Or(doneOrderErr, diskOrderErr); err != nil {
 				return err
 			}
 		}
-		return ReportAdded(ctx, s, next, name)
+		return reportAdded(ctx, s, next, name)
 	})
 }
 
@@ -209,7 +215,7 @@ func preparePoolVolume(ctx context.Context, s *control.Session, in rules.LayoutI
 			err = rules.CheckRoom(s.Tree, s.Res, in.Silent, in.Name, size)
 		}
 		if err == nil {
-			err = ForgetDisks(ctx, s, in)
+			err = forgetDisks(ctx, s, in)
 		}
 		if err != nil {
 			return nil, err
@@ -242,11 +248,14 @@ func planVolumeService(s *control.Session, v NewVolume) []change.Op {
 
 // RemovePoolVolume removes a volume. For a resource in pools it works on any node.
 func RemovePoolVolume(ctx context.Context, s *control.Session, name string) error {
+	if err := rules.CheckVolumeName(name); err != nil {
+		return err
+	}
 	if !schema.Placed.Of(s.Res).Exists(s.Tree) {
-		return RemoveVolume(ctx, s, name)
+		return removeVolume(ctx, s, name)
 	}
 	return onPrimary(ctx, s, name, func(s *control.Session, in rules.LayoutInput) error {
 		s.NoWait = false // the disks are released after the removal
-		return RemoveOnPrimary(ctx, s, in)
+		return removeOnPrimary(ctx, s, in)
 	})
 }

@@ -141,7 +141,7 @@ func awaitReleased(ctx context.Context, s *control.Session) error {
 		return true, ""
 	})
 	if err != nil {
-		return WithHint(err, "marsd goes on, and deletes them")
+		return withHint(err, "marsd goes on, and deletes them")
 	}
 	for _, order := range open {
 		s.Warn("%s deletes its disk of %s later: %s", order.Host, s.Res, obstacle(order))

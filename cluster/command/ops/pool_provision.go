@@ -11,14 +11,14 @@ import (
 	"mars/cluster/command/control"
 	"mars/cluster/command/rules"
 	"mars/cluster/model/pool"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 )
 
-// Provision makes a new resource of new disks in pools. If a node cannot make its disk, Provision deletes the other
+// provision makes a new resource of new disks in pools. If a node cannot make its disk, Provision deletes the other
 // disks, and starts over without that pool.
-func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
+func provision(ctx context.Context, s *control.Session, q pool.Request) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
@@ -31,7 +31,7 @@ func Provision(ctx context.Context, s *control.Session, q pool.Request) error {
 	if err := rules.CheckRequest(s.Tree, q); err != nil {
 		return err
 	}
-	if err := FinishDeletion(s); err != nil {
+	if err := finishDeletion(s); err != nil {
 		return err
 	}
 	if err := finishWithdrawal(ctx, s); err != nil {
@@ -91,7 +91,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 	if err := rules.CheckSameRequest(s.Tree, s.Res, q); err != nil {
 		return err
 	}
-	if err := CancelDeletion(s); err != nil {
+	if err := cancelDeletion(s); err != nil {
 		return err
 	}
 	if schema.Placed.Of(s.Res).Exists(s.Tree) {
@@ -118,7 +118,7 @@ func orderPlacement(s *control.Session, q pool.Request, failed []*diskError) err
 		return err
 	}
 	warnEvacuated(s, replicas...)
-	s.Summarize("create the resource %s of %s on %s", s.Res, status.SizeText(q.Size), describeReplicas(replicas))
+	s.Summarize("create the resource %s of %s on %s", s.Res, wording.SizeText(q.Size), describeReplicas(replicas))
 	policy := schema.CopyPolicy{Copies: q.Copies, Pool: q.Pool, Spread: q.Spread, ReplaceAfter: q.ReplaceAfter, Exact: q.ReplaceAfter > 0}
 	batch := rules.DeleteAll(s.Tree, schema.Unconfigured.Of(s.Res).Path)
 	if q.Unconfigured != "" {
@@ -167,7 +167,7 @@ func finishProvision(ctx context.Context, s *control.Session, replicas []schema.
 		})
 	}
 	if err != nil {
-		return WithHint(err, fmt.Sprintf("marsd goes on: repeat the command to wait; marsadm why %s names the obstacle",
+		return withHint(err, fmt.Sprintf("marsd goes on: repeat the command to wait; marsadm why %s names the obstacle",
 			s.Res))
 	}
 	s.Done("resource %s has %d bytes on %s; primary %s", s.Res, rules.PlacedSize(s.Tree, s.Res),

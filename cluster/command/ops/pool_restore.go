@@ -49,7 +49,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 	q.Block = volumes[0].block
 	if s.DryRun {
 		if !begun {
-			err = Provision(ctx, s, q)
+			err = provision(ctx, s, q)
 		}
 		if err == nil {
 			s.ChangeSet.NoteChange()
@@ -61,7 +61,7 @@ func restorePlace(ctx context.Context, s *control.Session, p *archive.Place, q p
 	if err = provisionClone(ctx, whileReplicasLive(s), q, volumes[1:]); err == nil {
 		c := newCopying(s)
 		c.Timeout = control.NoTimeout // the feed limits each pause instead
-		err = WithFeed(ctx, s, c.token, ArchiveContent(p, begun), func(ctx context.Context) error {
+		err = withFeed(ctx, s, c.token, archiveContent(p, begun), func(ctx context.Context) error {
 			if err := c.run(ctx, q.Clone, false); err != nil {
 				return err
 			}

@@ -13,9 +13,9 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckUnwritten returns why the session's resource may have data or a user. silent are the nodes that have not
+// checkUnwritten returns why the session's resource may have data or a user. silent are the nodes that have not
 // answered.
-func CheckUnwritten(s *control.Session, silent []string) error {
+func checkUnwritten(s *control.Session, silent []string) error {
 	t := s.Tree.Snapshot()
 	if doubt := diskstate.UnwrittenDoubt(t, s.Res); doubt != "" {
 		return errors.New(doubt)
@@ -39,17 +39,17 @@ func CheckUnwritten(s *control.Session, silent []string) error {
 	return rules.CheckDeviceClosed(t, s.Res, false)
 }
 
-// DeleteUnwritten deletes a resource that has passed CheckUnwritten. It closes all disks and checks again, so no write
+// deleteUnwritten deletes a resource that has passed checkUnwritten. It closes all disks and checks again, so no write
 // can come between the proof and the deletion. After a refusal the members attach again.
-func DeleteUnwritten(ctx context.Context, s *control.Session) error {
+func deleteUnwritten(ctx context.Context, s *control.Session) error {
 	s = s.Quietly()
 	checkUnused := func() error { return rules.CheckDeviceClosed(s.Tree, s.Res, false) }
-	if err := CloseForDeletion(ctx, s, checkUnused); err != nil {
+	if err := closeForDeletion(ctx, s, checkUnused); err != nil {
 		return err
 	}
 	if err := proveUnwritten(ctx, s); err != nil {
 		refused := refusal.New("repeat the command", "it seemed empty, but stays as it is: %v", err)
-		return refusal.Join([]error{refused, CancelDeletion(s.Undoing())})
+		return refusal.Join([]error{refused, cancelDeletion(s.Undoing())})
 	}
 	return deleteClosed(ctx, s)
 }
@@ -68,7 +68,7 @@ func proveUnwritten(ctx context.Context, s *control.Session) error {
 	if err := checkClosed(s); err != nil {
 		return err
 	}
-	return CheckUnwritten(s, silent)
+	return checkUnwritten(s, silent)
 }
 
 func checkClosed(s *control.Session) error {

@@ -20,8 +20,8 @@ import (
 // maxTimeout is how long the primary slows its writer down for one handover.
 const maxTimeout = 2 * time.Minute
 
-// LiveHandover makes the host primary while the device stays open. A maxPause of 0 is the default.
-func LiveHandover(ctx context.Context, s *control.Session, maxPause time.Duration, ignoreSync bool) error {
+// liveHandover makes the host primary while the device stays open. A maxPause of 0 is the default.
+func liveHandover(ctx context.Context, s *control.Session, maxPause time.Duration, ignoreSync bool) error {
 	maxPause = cmp.Or(maxPause, rules.DefaultMaxPause)
 	switch {
 	case s.Force:
@@ -29,13 +29,13 @@ func LiveHandover(ctx context.Context, s *control.Session, maxPause time.Duratio
 	case maxPause < rules.MinMaxPause:
 		return refusal.Usage("--max-pause must be at least %v", rules.MinMaxPause)
 	}
-	s = UntilDrained(s)
+	s = untilDrained(s)
 	if _, err := refresh(ctx, s); err != nil {
 		return err
 	}
 	old, ok := schema.Primary.Of(s.Res).Lookup(s.Tree)
 	if !ok || old == s.Host || !schema.IsPrimary.Of(s.Res, old).Get(s.Tree) { // no writer has to pause
-		return Primary(ctx, s, ignoreSync)
+		return primary(ctx, s, ignoreSync)
 	}
 	o, ok := remote.Writer(s.Tree, s.Res)
 	if ok && o.Host != s.Host && rules.IsFollowed(s.Tree, s.Res, o) {
@@ -47,7 +47,7 @@ func LiveHandover(ctx context.Context, s *control.Session, maxPause time.Duratio
 	if err := s.Watch(); err != nil {
 		return err
 	}
-	WarnServesDefect(s)
+	warnServesDefect(s)
 	link := schema.LiveOrder.Of(s.Res)
 	order := schema.LiveHandover{To: s.Host, MaxPause: maxPause, Patience: maxTimeout, IgnoreSync: ignoreSync}
 	if err := s.Apply([]change.Op{change.Set(link.To(order))}); err != nil || s.NoWait || s.DryRun {
@@ -100,13 +100,13 @@ func awaitDesignation(ctx context.Context, s *control.Session, old string, order
 // awaitHandover waits for the promotion. If the old primary had no clients, it also waits until the new device can
 // write. wrote is the node that had the right to write before.
 func awaitHandover(ctx context.Context, s *control.Session, wrote string) error {
-	if err := AwaitPrimary(ctx, s); err != nil {
+	if err := awaitPrimary(ctx, s); err != nil {
 		return err
 	}
 	if err := awaitDisklessClients(ctx, s); err != nil {
 		return err
 	}
-	if err := AwaitAttachments(ctx, s); err != nil {
+	if err := awaitAttachments(ctx, s); err != nil {
 		return err
 	}
 	writer := remote.Serving(s.Tree, s.Res).Writer

@@ -19,7 +19,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package lets applications use a device on a node that is not its primary. It carries out open-device,
+// The code in remote*.go lets applications use a device on a node that is not its primary. It carries out open-device,
 // close-device, their settings and primary --live.
 
 // remoteUsersTimeout is how long a command waits for marsd to notice that the users of a device have ended.
@@ -30,6 +30,9 @@ const maxOwner = 512
 
 // OpenRemotely attaches the device on this node. wanted has the options of the request.
 func OpenRemotely(ctx context.Context, s *control.Session, wanted schema.Attachment) error {
+	if err := rules.CheckComplete(s.Tree, s.Res); err != nil {
+		return err
+	}
 	if err := checkOptions(s, wanted); err != nil {
 		return err
 	}
@@ -143,7 +146,7 @@ func refresh(ctx context.Context, s *control.Session) (dead []string, err error)
 	primary := schema.Primary.Of(s.Res).Get(s.Tree)
 	switch err := rules.CheckReachable(s.Tree, s.Res, primary, dead); {
 	case err == nil:
-		return dead, AwaitAttachments(ctx, s)
+		return dead, awaitAttachments(ctx, s)
 	case schema.Disk.Of(s.Res, s.Host).Exists(s.Tree):
 		return nil, err
 	}
@@ -188,7 +191,7 @@ func awaitOpen(ctx context.Context, s *control.Session, order schema.Attachment)
 	if err != nil {
 		return err
 	}
-	return AwaitFuse(ctx, s)
+	return awaitFuse(ctx, s)
 }
 
 // checkHiddenUsers waits until the source of a migration has claimed its device, and refuses a file system there.

@@ -43,12 +43,12 @@ func Cron(ctx context.Context, s *control.Session, list []string, autoclean time
 	keepLogSpace(s)
 	for _, res := range status.Resources(s.Tree) { // also those that this node has left
 		if all || slices.Contains(list, res) {
-			note(errors.Join(deleteDiscarded(s.For(res)), DeleteKept(s.For(res))), res)
+			note(errors.Join(deleteDiscarded(s.For(res)), deleteKept(s.For(res))), res)
 		}
 	}
 	for _, res := range rules.Purgeable(s.Tree, list, !all) {
 		s := s.For(res)
-		note(s.Apply(rules.PlanLeftoverLogs(s.Tree.Snapshot(), s.Res, DeletableLogs(s), s.TimeBefore(2*s.Window))), res)
+		note(s.Apply(rules.PlanLeftoverLogs(s.Tree.Snapshot(), s.Res, deletableLogs(s), s.TimeBefore(2*s.Window))), res)
 		note(s.Apply(rules.PlanForgetReleases(s.Tree, s.Res)), res)
 		note(linkPurge(s), res)
 	}
@@ -171,7 +171,7 @@ func removeTemps(s *control.Session) error {
 
 // keepLogSpace takes back the space that discards have freed in the image of the root, if setup has made one.
 func keepLogSpace(s *control.Session) {
-	image := RootImageBelow(s.Tree.Root())
+	image := rootImageBelow(s.Tree.Root())
 	if image == "" || s.DryRun {
 		return
 	}

@@ -29,21 +29,21 @@ const (
 	closeGrace     = 2 * time.Second  // until marsd has noticed that a client has closed the device
 )
 
-// DeleteResource deletes the links and logs of a resource outside of pools. With inUse it does so even while the device
+// deleteResource deletes the links and logs of a resource outside of pools. With inUse it does so even while the device
 // is open.
-func DeleteResource(ctx context.Context, s *control.Session, inUse bool) error {
+func deleteResource(ctx context.Context, s *control.Session, inUse bool) error {
 	if err := rules.CheckDelete(s.Tree, s.Res, s.Force); err != nil {
 		return err
 	}
 	if len(symlinktree.Members(s.Tree, s.Res)) > 0 {
 		askPrimaries(ctx, s)
-		WarnLoss(s, DeletionLoss(s))
+		warnLoss(s, deletionLoss(s))
 		s.WarnOfLoss("%s", rules.DeletionLoss(s.Tree, s.Res))
 		if err := rules.CheckDeviceClosed(s.Tree, s.Res, inUse); err != nil {
 			return err
 		}
 	}
-	if err := CloseForDeletion(ctx, s, func() error { return rules.CheckDeviceClosed(s.Tree, s.Res, inUse) }); err != nil {
+	if err := closeForDeletion(ctx, s, func() error { return rules.CheckDeviceClosed(s.Tree, s.Res, inUse) }); err != nil {
 		return err
 	}
 	return DeleteClosed(ctx, s)
@@ -57,17 +57,17 @@ func askPrimaries(ctx context.Context, s *control.Session) {
 	if len(hosts) == 0 || s.DryRun || !s.DaemonRuns() {
 		return
 	}
-	ctx, cancel := s.Within(ctx, LeaveGrace)
+	ctx, cancel := s.Within(ctx, leaveGrace)
 	defer cancel()
 	if silent, err := s.Ask(ctx, hosts, string(s.Res), control.ExchangeChanges); err != nil || len(silent) > 0 {
 		s.Warn("%s does not answer: its device may be in use", rules.Words(hosts))
 	}
 }
 
-// CloseForDeletion announces the deletion, lets the running members write back and close their disks, and names the
+// closeForDeletion announces the deletion, lets the running members write back and close their disks, and names the
 // writes that a disk lacks afterwards. marsd closes no disk under an open device, so this also finds a user that it has
 // not published yet. If a disk stays open and checkUnused refuses, the members attach again.
-func CloseForDeletion(ctx context.Context, s *control.Session, checkUnused func() error) error {
+func closeForDeletion(ctx context.Context, s *control.Session, checkUnused func() error) error {
 	members := lists.Filter(symlinktree.Members(s.Tree, s.Res), func(m string) bool { return !schema.Protected.Of(s.Res, m).Get(s.Tree) })
 	if !hasReplicas(s) {
 		return nil
@@ -176,16 +176,16 @@ func DeleteClosed(ctx context.Context, s *control.Session) error {
 	if holdsLogs(s) {
 		unheld = nil
 	}
-	var t status.Tree = s.Tree.Snapshot()
+	var t symlinktree.Reader = s.Tree.Snapshot()
 	if s.DryRun && hasReplicas(s) {
 		t = change.After(t, change.Set(schema.Deleting.Of(s.Res).To(schema.Ending{})))
 	}
-	if err := SparingSuccessor(s).Apply(rules.PlanDeletion(t, s.Res, unheld)); err != nil {
+	if err := sparingSuccessor(s).Apply(rules.PlanDeletion(t, s.Res, unheld)); err != nil {
 		return err
 	}
 	letRelease(ctx, s)
 	var rest []change.Op // marsd may have released the replica before the links of the other members were deleted
-	for _, l := range DeletableLogs(s) {
+	for _, l := range deletableLogs(s) {
 		if unheld == nil && slices.ContainsFunc(logs, func(old logfile.Info) bool { return old.Name == l.Name }) {
 			rest = append(rest, change.Delete(schema.Log.For(s.Res, l.Name).Path))
 		}

@@ -27,7 +27,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 		s.Done("%s is primary of %s: fake-sync is for secondaries", s.Host, s.Res)
 		return nil
 	}
-	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), CheckOrderable(s), rules.CheckAllDisks(s.Tree, s.Res, s.Host)); err != nil {
+	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), checkOrderable(s), rules.CheckAllDisks(s.Tree, s.Res, s.Host)); err != nil {
 		return err
 	}
 	if schema.KeptStateOrder.Of(s.Res, s.Host).Is(s.Tree, schema.RestoreState) {
@@ -35,7 +35,7 @@ func fakeSync(ctx context.Context, s *control.Session) error {
 	}
 	hazard := control.Hazard{
 		Effects: slices.Concat(
-			FateOfSnapshots(s, "can end when the disk is attached the next time"),
+			fateOfSnapshots(s, "can end when the disk is attached the next time"),
 			lossOfPreResyncSnapshot(s),
 		),
 		Question: "Declare the disk equal?",

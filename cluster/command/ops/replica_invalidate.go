@@ -106,7 +106,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	if asked.full { // an outdated member needs the other kind of resync to bring lost sectors back
 		discarded |= loss.BadBlocks
 	}
-	if err := RefuseLoss(s, LossOn(s, discarded, s.Host), nil); err != nil {
+	if err := RefuseLoss(s, lossOn(s, discarded, s.Host), nil); err != nil {
 		return err
 	}
 	if err := u.refuseLossOfContent(s); err != nil {
@@ -179,12 +179,12 @@ func (u Unattended) admit(ctx context.Context, s *control.Session) error {
 	if s.Force {
 		return nil
 	}
-	return Admit(ctx, s, exclusion.Sync)
+	return admit(ctx, s, exclusion.Sync)
 }
 
 // checkInvalidate refuses an invalidation that the links on this node forbid.
 func checkInvalidate(s *control.Session) error {
-	if err := CheckOrderable(s); err != nil {
+	if err := checkOrderable(s); err != nil {
 		return err
 	}
 	return rules.CheckInvalidate(s.Tree, s.Res, s.Host, s.Force)
@@ -192,18 +192,18 @@ func checkInvalidate(s *control.Session) error {
 
 // confirmLoss needs consent if the invalidation discards data that no other member has. It also tells what is at risk.
 func (u Unattended) confirmLoss(s *control.Session) error {
-	blocks := LossOn(s, loss.RightBlocks|loss.TiedBlocks|loss.OutnumberedBlocks, s.Host)
-	hazard := control.Hazard{Effects: LossSentences(s, blocks), Question: invalidateQuestion(s)}
+	blocks := lossOn(s, loss.RightBlocks|loss.TiedBlocks|loss.OutnumberedBlocks, s.Host)
+	hazard := control.Hazard{Effects: lossSentences(s, blocks), Question: invalidateQuestion(s)}
 	if u.SaveLost == nil {
-		hazard.Effects = append(hazard.Effects, LossOnlyHere(s, "")...)
+		hazard.Effects = append(hazard.Effects, lossOnlyHere(s, "")...)
 	}
 	if err := s.RequireConsent(hazard); err != nil {
 		return err
 	}
 	if u.SaveLost == nil {
-		WarnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
+		warnStopsConfirming(s, []change.Op{change.Set(schema.SyncStatus.Of(s.Res, s.Host).To(0))})
 	}
-	WarnCopiesDefect(s)
+	warnCopiesDefect(s)
 	return nil
 }
 
@@ -211,7 +211,7 @@ func (u Unattended) confirmLoss(s *control.Session) error {
 // data of the resource.
 func confirmUnknownDisks(ctx context.Context, s *control.Session) error {
 	if s.Host == s.Node {
-		return ConfirmOverwrite(ctx, s, DisksOfReplica(s)...)
+		return confirmOverwrite(ctx, s, disksOfReplica(s)...)
 	}
 	return s.RequireConsent(control.Hazard{
 		Effects:  control.Effect("%s can have another disk than that of its replica, and the resync overwrites it", s.Host),
@@ -275,15 +275,15 @@ func (u Unattended) confirmSameSource(ctx context.Context, s *control.Session, s
 	return nil
 }
 
-// CloseDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the
+// closeDisk turns off all switches of the resource, and waits until these links are 0. If that fails, it restores the
 // switches. With --force it does not wait for a dead host.
-func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
+func closeDisk(ctx context.Context, s *control.Session, until ...schema.Flag) error {
 	if s.HostRuns() {
-		if err := AwaitFree(ctx, s, s.Host, false); err != nil {
+		if err := awaitFree(ctx, s, s.Host, false); err != nil {
 			return err // --force does not apply here: the device has users
 		}
 	}
-	if err := CheckSnapshotsUnused(ctx, s); err != nil {
+	if err := checkSnapshotsUnused(ctx, s); err != nil {
 		return err
 	}
 	back := rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
@@ -307,10 +307,10 @@ func CloseDisk(ctx context.Context, s *control.Session, until ...schema.Flag) er
 func (u Unattended) closeDisk(ctx context.Context, s *control.Session, until []schema.Flag) (reopen []change.Op, err error) {
 	if u.Close == nil {
 		reopen = rules.PlanRestoreSwitches(s.Tree, s.Res, s.Host)
-		return reopen, CloseDisk(ctx, s, until...)
+		return reopen, closeDisk(ctx, s, until...)
 	}
 	// marsd closes only the disk of a secondary, which no device needs.
-	if err := CheckSnapshotsUnused(ctx, s); err != nil {
+	if err := checkSnapshotsUnused(ctx, s); err != nil {
 		return nil, err
 	}
 	if err := u.Close(); err != nil {

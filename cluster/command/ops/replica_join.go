@@ -25,15 +25,15 @@ func JoinResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if s.Host != s.Node {
 		return refusal.New("run it on "+s.Host, "only %s itself can check its disk and make it a replica", s.Host)
 	}
-	if err := FinishMembership(ctx, s); err != nil {
+	if err := finishMembership(ctx, s); err != nil {
 		return err
 	}
-	undo, err := MakeDisks(s, &a)
+	undo, err := makeDisks(s, &a)
 	if err != nil {
 		return err
 	}
 	if rules.SameMember(s.Tree, s.Res, s.Host, a) && !s.Force && !rules.MustStartOver(s.Tree, s.Res, s.Host, schema.JoinCommand) {
-		if err := CheckOrderable(s); err != nil {
+		if err := checkOrderable(s); err != nil {
 			return err
 		}
 		return repeatedJoin(s)
@@ -53,10 +53,10 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	in := rules.JoinResourceInput{Res: s.Res, Host: s.Host, Disk: a, Logs: s.Logs().List(string(s.Res)), Force: s.Force,
 		Now: s.Tree.Clock().Now()}
 	var err error
-	if in.DiskSize, err = MeasureUnused(s, a); err != nil {
+	if in.DiskSize, err = measureUnused(s, a); err != nil {
 		return err
 	}
-	if in.FurtherSizes, err = MeasureFurther(s, a); err != nil {
+	if in.FurtherSizes, err = measureFurther(s, a); err != nil {
 		return err
 	}
 	if !s.NoWait {
@@ -67,28 +67,28 @@ func joinWithDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 			return err
 		}
 	}
-	if err := CheckNotDeleted(s); err != nil {
+	if err := checkNotDeleted(s); err != nil {
 		return err
 	}
 	if err := rules.CheckJoin(s.Tree, in); err != nil {
 		return err
 	}
-	WarnIfNotCallable(s)
+	warnIfNotCallable(s)
 	if err := confirmDisks(ctx, s, a); err != nil {
 		return err
 	}
-	WarnCopiesDefect(s)
+	warnCopiesDefect(s)
 	member := schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) // with --force
 	err = activateForJoin(ctx, s, in)
 	if err == nil {
-		err = CheckNotDeleted(s)
+		err = checkNotDeleted(s)
 	}
 	if err == nil {
 		err = rules.CheckJoin(s.Tree, in)
 	}
 	if err == nil && member {
 		// marsd must stop using the old disk, and progress of its resync must not count for the new one.
-		err = CloseDisk(ctx, s, schema.IsSyncing, schema.IsAttached)
+		err = closeDisk(ctx, s, schema.IsSyncing, schema.IsAttached)
 	}
 	if err == nil {
 		err = purgeLogs(s, s.Force)
@@ -121,17 +121,17 @@ func confirmDisks(ctx context.Context, s *control.Session, a rules.Disk) error {
 			continue
 		}
 		if !isKnown {
-			WarnSparse(s, d, "--pool")
+			warnSparse(s, d, "--pool")
 		}
 		unchecked = append(unchecked, d)
 	}
-	return ConfirmOverwrite(ctx, s, unchecked...)
+	return confirmOverwrite(ctx, s, unchecked...)
 }
 
 // removeGuest deletes the guest links of a join that has failed, unless another marsadm has made this host a member
 // meanwhile.
 func removeGuest(ctx context.Context, s *control.Session) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), LeaveGrace)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveGrace)
 	defer cancel()
 	return s.Exclusively(ctx, "", func() error {
 		if schema.Disk.Of(s.Res, s.Host).Exists(s.Tree) {

@@ -19,9 +19,9 @@ import (
 	"mars/symlinktree"
 )
 
-// CheckSilent refuses to remove another host by force if it has been heard after since and uses its disk: it would
+// checkSilent refuses to remove another host by force if it has been heard after since and uses its disk: it would
 // write its links again.
-func CheckSilent(s *control.Session, since symlinktree.Stamp) error {
+func checkSilent(s *control.Session, since symlinktree.Stamp) error {
 	last, ok := schema.Time.Of(s.Host).Lookup(s.Tree)
 	if s.Host == s.Node || !schema.Attach.Of(s.Res, s.Host).Get(s.Tree) || !ok || last <= since {
 		return nil
@@ -41,7 +41,7 @@ func LeaveResource(ctx context.Context, s *control.Session) error {
 
 func leaveResource(ctx context.Context, s *control.Session) error {
 	if end := membership.Leave(s.Tree, s.Res, s.Host); end.State == membership.Decided {
-		return RepeatEnd(ctx, s, end)
+		return repeatEnd(ctx, s, end)
 	}
 	if s.Host == s.Node && setting.Protection.InForce(s.Tree, s.Res, s.Host) { // before the advice to detach, which closes the recovery window
 		return rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it")
@@ -56,19 +56,19 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 	if err := rules.CheckLeave(s.Tree, s.Res, s.Host, s.Host != s.Node, s.Force); err != nil {
 		return err
 	}
-	if err := CheckSilent(s, asked); err != nil {
+	if err := checkSilent(s, asked); err != nil {
 		return err
 	}
-	disks := DisksOfReplica(s)
-	if err := RemoveMember(ctx, s); err != nil {
+	disks := disksOfReplica(s)
+	if err := removeMember(ctx, s); err != nil {
 		return err
 	}
-	RememberFormerDisks(s, disks)
+	rememberFormerDisks(s, disks)
 	if len(status.Members(s.Tree, string(s.Res))) == 0 || s.DryRun {
 		return nil
 	}
 	// The other members have to know before the last logs and links can be cleaned up.
-	ctx, cancel := s.Within(ctx, LeaveGrace)
+	ctx, cancel := s.Within(ctx, leaveGrace)
 	defer cancel()
 	if _, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges); err != nil {
 		s.Warn("%s has left %s, but not every peer has confirmed it yet: %v", s.Host, s.Res, err)
@@ -76,8 +76,8 @@ func leaveResource(ctx context.Context, s *control.Session) error {
 	return purgeLogs(s, false)
 }
 
-// RemoveMember ends the membership of the session's host, and deletes its logs and links that are not needed any more.
-func RemoveMember(ctx context.Context, s *control.Session) error {
+// removeMember ends the membership of the session's host, and deletes its logs and links that are not needed any more.
+func removeMember(ctx context.Context, s *control.Session) error {
 	if err := rules.CheckUnprotected(s.Tree, s.Res, s.Host, "leave it"); err != nil && s.Host == s.Node {
 		return err
 	}
@@ -85,7 +85,7 @@ func RemoveMember(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	warnEndOfDuties(s)
-	WarnStopsConfirming(s, planLeave(s))
+	warnStopsConfirming(s, planLeave(s))
 	end := schema.Ending{ID: schema.MemberID.Of(s.Res, s.Host).Get(s.Tree).ID, Node: s.Node}
 	if err := s.Quietly().Apply(append(rules.PlanEndedSettings(s.Status(), s.Host), change.Set(schema.Leaving.Of(s.Res, s.Host).To(end)))); err != nil {
 		return err
@@ -100,8 +100,8 @@ func confirmLossOfMember(s *control.Session) error {
 	kinds := (loss.Everything | loss.OutnumberedBlocks) &^ (loss.Volumes | loss.Retention)
 	return s.RequireConsent(control.Hazard{
 		Effects: slices.Concat(
-			LossOnlyHere(s, rules.DiskWords(s.Tree, s.Res, s.Host)),
-			LossSentences(s, LossOn(s, kinds, s.Host)),
+			lossOnlyHere(s, rules.DiskWords(s.Tree, s.Res, s.Host)),
+			lossSentences(s, lossOn(s, kinds, s.Host)),
 			lossOfPreResyncSnapshot(s),
 		),
 		Question: fmt.Sprintf("Take %s out of %s?", s.Host, s.Res),
@@ -117,7 +117,7 @@ func warnEndOfDuties(s *control.Session) {
 	policies := rules.ReadPolicies(s.Status())
 	next, continues := rules.NextArchiveWriter(policies, s.Host)
 	if !continues || !next.Covers(policy.Retention, policies.Member(s.Host).Settings) {
-		WarnLoss(s, LossOn(s, loss.Retention, s.Host))
+		warnLoss(s, lossOn(s, loss.Retention, s.Host))
 	}
 	if continues && !policies.Member(next.Host).Has(policy.Archive) {
 		s.WarnOfLoss("the archive of %s has a gap until %s continues it with a full image", s.Res, next.Host)

@@ -18,7 +18,7 @@ func (u Unattended) refuseLossOfContent(s *control.Session) error {
 	if !u.Lossless {
 		return nil
 	}
-	dropsWrites := u.SaveLost == nil && HasWritesOnlyHere(s)
+	dropsWrites := u.SaveLost == nil && hasWritesOnlyHere(s)
 	lost := loss.Resync{Res: s.Res, Host: s.Host}.Content(s.Tree.Snapshot(), dropsWrites, s.Env.Now())
 	return refuseLoss(s, lost)
 }

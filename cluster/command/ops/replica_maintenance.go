@@ -57,7 +57,7 @@ func DeleteLogs(s *control.Session, one bool) error {
 // PurgeLogs deletes logs and version links that belong to no member's history.
 func PurgeLogs(_ context.Context, s *control.Session) error {
 	logs := s.Logs().List(string(s.Res))
-	WarnPurge(s, rules.PlanPurge(s.Tree.Snapshot(), s.Res, s.Host, logs, s.Force), logs)
+	warnPurge(s, rules.PlanPurge(s.Tree.Snapshot(), s.Res, s.Host, logs, s.Force), logs)
 	return purgeLogs(s, s.Force)
 }
 
@@ -66,7 +66,7 @@ func purgeLogs(s *control.Session, foreign bool) error {
 	if _, err := s.Tree.Rescan(s.Res.Dir()); err != nil {
 		return err
 	}
-	return s.Apply(rules.PlanPurge(s.Tree.Snapshot(), s.Res, s.Host, DeletableLogs(s), foreign))
+	return s.Apply(rules.PlanPurge(s.Tree.Snapshot(), s.Res, s.Host, deletableLogs(s), foreign))
 }
 
 // purgeUnrecorded purges the logs of a member that stays. It leaves logs with a lineage to marsd, which keeps them for

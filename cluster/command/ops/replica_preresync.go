@@ -75,12 +75,12 @@ func confirmFateOfRecoveryWindow(s *control.Session, kept, sameVolumes bool) err
 	hazard := control.Hazard{Question: invalidateQuestion(s)}
 	switch retains := schema.Retained.Of(s.Res, s.Host).Exists(s.Tree); {
 	case !retains && kept && sameVolumes:
-		TellSnapshots(s, "stay")
+		tellSnapshots(s, "stay")
 	case !retains:
-		hazard.Effects = FateOfSnapshots(s, "are deleted with the replica")
+		hazard.Effects = fateOfSnapshots(s, "are deleted with the replica")
 	case !sameVolumes:
 		s.Warn("the resync deletes the recovery window and the snapshots on %s, because the primary has other volumes", s.Host)
-		hazard.Effects = LossSentences(s, LossOn(s, loss.Snapshots|loss.RecoveryWindow, s.Host))
+		hazard.Effects = lossSentences(s, lossOn(s, loss.Snapshots|loss.RecoveryWindow, s.Host))
 	default:
 		s.Inform("%s keeps its recovery window and its snapshots, unless its disk was exchanged or changed; "+
 			"marsadm timeline %s shows the present content before a gap", s.Host, s.Res)

@@ -8,36 +8,36 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/model/membership"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
-// This part of the package has the commands about the life of a replica: creating, joining, switches, invalidating, logs and
-// leaving.
+// The code in replica*.go has the commands about the life of a replica: creating, joining, switches, invalidating, logs
+// and leaving.
 
-// CreateResource makes a new resource of a disk. The host becomes its primary.
-func CreateResource(ctx context.Context, s *control.Session, a rules.Disk) error {
+// createResource makes a new resource of a disk. The host becomes its primary.
+func createResource(ctx context.Context, s *control.Session, a rules.Disk) error {
 	if len(a.Further) > 0 {
 		return &refusal.UsageError{Reason: "a new resource has one disk",
 			Hint: fmt.Sprintf("afterwards: marsadm add-volume %s %s DISK", s.Res, a.Further[0].Volume)}
 	}
-	if err := FinishDeletion(s); err != nil {
+	if err := finishDeletion(s); err != nil {
 		return err
 	}
-	if err := FinishMembership(ctx, s); err != nil {
+	if err := finishMembership(ctx, s); err != nil {
 		return err
 	}
 	if err := confirmNew(s, a); err != nil {
 		return err
 	}
 	return s.Exclusively(ctx, "", func() error {
-		undo, err := MakeDisk(s, &a)
+		undo, err := makeDisk(s, &a)
 		if err != nil {
 			return err
 		}
 		repeated := rules.MustStartOver(s.Tree, s.Res, s.Host, schema.CreateCommand)
 		if !s.Force && !repeated && rules.ResourceCreated(s.Tree, s.Res, s.Host, a) {
-			if err := CancelDeletion(s); err != nil {
+			if err := cancelDeletion(s); err != nil {
 				return err
 			}
 			s.Done("resource %s exists already, with %s on %s", s.Res, a.Path, s.Host)
@@ -55,8 +55,8 @@ func confirmNew(s *control.Session, a rules.Disk) error {
 	if !s.Force && rules.CheckNew(s.Tree, s.Res) != nil {
 		return nil
 	}
-	WarnSparse(s, a, "--size")
-	return ConfirmContent(s, a)
+	warnSparse(s, a, "--size")
+	return confirmContent(s, a)
 }
 
 func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repeated bool) error {
@@ -72,17 +72,17 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repea
 		}
 	}
 	var err error
-	if in.DiskSize, err = MeasureUnused(s, a); err != nil {
+	if in.DiskSize, err = measureUnused(s, a); err != nil {
 		return err
 	}
-	if in.Block, err = BlockSizeOf(s, a); err != nil {
+	if in.Block, err = blockSizeOf(s, a); err != nil {
 		return err
 	}
 	p, err := rules.PlanCreate(s.Tree.Snapshot(), in)
 	if err != nil {
 		return err
 	}
-	if err := CancelDeletion(s); err != nil {
+	if err := cancelDeletion(s); err != nil {
 		return err
 	}
 	if disk := schema.Disk.Of(s.Res, s.Host); disk.Exists(s.Tree) && !disk.Is(s.Tree, a.Path) && !repeated && !s.DryRun {
@@ -99,8 +99,8 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repea
 	if err := s.Trigger(control.ExchangeChanges); err != nil {
 		return err
 	}
-	s.Summarize("create the resource %s of %s with the content of %s, and make %s its primary", s.Res, status.SizeText(p.Size), a.Path, s.Host)
-	TellUnusedRest(s, a, in.DiskSize)
+	s.Summarize("create the resource %s of %s with the content of %s, and make %s its primary", s.Res, wording.SizeText(p.Size), a.Path, s.Host)
+	tellUnusedRest(s, a, in.DiskSize)
 	s.Done("created resource %s: %d bytes on %s, primary %s", s.Res, p.Size, a.Path, s.Host)
 	if runs, err := s.FindDaemon(ctx); !runs && err == nil {
 		s.Warn("marsd does not run on %s: the device appears when it is started", s.Node)
@@ -111,12 +111,12 @@ func createWithDisk(ctx context.Context, s *control.Session, a rules.Disk, repea
 // leaveForOtherDisk ends the membership that create-resource --force replaces. marsd would go on with its disk.
 func leaveForOtherDisk(ctx context.Context, s *control.Session) error {
 	if s.HostRuns() {
-		if err := AwaitFree(ctx, s, s.Host, false); err != nil {
+		if err := awaitFree(ctx, s, s.Host, false); err != nil {
 			return err
 		}
 	}
-	if err := RemoveMember(ctx, s); err != nil {
+	if err := removeMember(ctx, s); err != nil {
 		return err
 	}
-	return FinishMembership(ctx, s)
+	return finishMembership(ctx, s)
 }

@@ -9,8 +9,8 @@ import (
 	"mars/cluster/command/control"
 	"mars/cluster/command/rules"
 	"mars/cluster/model/history"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/storage/extent"
 	"mars/symlinktree"
 )
@@ -68,21 +68,21 @@ func (x *resync) printAmounts(s *control.Session, size int64) {
 		return // only marsd can tell how much, and a dry run does not ask it
 	}
 	if x.Token == "" {
-		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, status.HumanNumber(float64(size)), x.Why)
+		s.Inform("%s: all %d bytes (%s) are compared, what differs is copied: %s", s.Res, size, wording.HumanNumber(float64(size)), x.Why)
 		return
 	}
 	if region := extent.RegionGranule(size, extent.MinRegionGranule); region > extent.MinRegionGranule {
 		s.Inform("%s: at this size each write counts as %s, or as up to %s if its log is gone", s.Res,
-			status.HumanNumber(float64(extent.FineGranule(size, extent.MinFineGranule))), status.HumanNumber(float64(region)))
+			wording.HumanNumber(float64(extent.FineGranule(size, extent.MinFineGranule))), wording.HumanNumber(float64(region)))
 	}
 	if first, ok := x.RejoinLog(); ok {
 		s.Inform("%s: of %d bytes (%s) at most %d (%s) were written on %s since %s; only these are compared (--full compares all), "+
 			"and the log of the primary is replayed from %s on",
-			s.Res, size, status.HumanNumber(float64(size)), x.Local, status.HumanNumber(float64(x.Local)), s.Host, x.base, first)
+			s.Res, size, wording.HumanNumber(float64(size)), x.Local, wording.HumanNumber(float64(x.Local)), s.Host, x.base, first)
 		return
 	}
 	s.Inform("%s: of %d bytes (%s) at most %d (%s) can differ: %s; only these are compared (--full compares all)",
-		s.Res, size, status.HumanNumber(float64(size)), x.All, status.HumanNumber(float64(x.All)), x.writers(s.Host))
+		s.Res, size, wording.HumanNumber(float64(size)), x.All, wording.HumanNumber(float64(x.All)), x.writers(s.Host))
 }
 
 // writers names the nodes that wrote the changed blocks. On a replica that only lags, Local counts writes of the
@@ -95,7 +95,7 @@ func (x *resync) writers(host string) string {
 }
 
 // ops returns the operations that make the next resync use the map, or compare everything.
-func (x *resync) ops(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func (x *resync) ops(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	path := schema.Resync.Of(r, host).Path
 	switch {
 	case x.Token != "":

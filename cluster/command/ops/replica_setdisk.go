@@ -45,7 +45,7 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 		return nil
 	}
 	a.Device = schema.Device.Of(s.Res, s.Host).Get(t)
-	if err := CheckDiskUse(s, a); err != nil {
+	if err := checkDiskUse(s, a); err != nil {
 		return err
 	}
 	if err := s.AwaitDaemonIfLocked(ctx); err != nil {
@@ -54,7 +54,7 @@ func setDisk(ctx context.Context, s *control.Session, a rules.Disk) error {
 	back := rules.PlanRestoreSwitches(s.Tree.Snapshot(), s.Res, s.Host)
 	renamed := control.SameFile(old, a.Path) || marsdHasOpen(s, a.Path)
 	if s.HostRuns() {
-		if err := CloseDisk(ctx, s, schema.IsSyncing, schema.IsAttached); err != nil {
+		if err := closeDisk(ctx, s, schema.IsSyncing, schema.IsAttached); err != nil {
 			return err
 		}
 	}
@@ -82,7 +82,7 @@ func marsdHasOpen(s *control.Session, path string) bool {
 // checkContent returns an error unless the new disk, a.Path, has the data that marsd has written to the old disk, which
 // is closed. renamed is set if both paths lead to the same disk.
 func checkContent(s *control.Session, a rules.Disk, old string, renamed bool) error {
-	have, err := MeasureDisk(s, a)
+	have, err := measureDisk(s, a)
 	if err != nil {
 		return err
 	}

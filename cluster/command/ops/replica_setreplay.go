@@ -15,7 +15,7 @@ func SetReplay(ctx context.Context, s *control.Session, n int) error {
 }
 
 func setReplay(ctx context.Context, s *control.Session, n int) error {
-	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), CheckOrderable(s)); err != nil {
+	if err := errors.Join(s.AwaitDaemonIfLocked(ctx), s.NeedHost(), checkOrderable(s)); err != nil {
 		return err
 	}
 	to, err := rules.CheckSetReplay(s.Tree, s.Res, s.Host, n, s.Force)

@@ -9,11 +9,11 @@ import (
 	"mars/internal/format/schema"
 )
 
-// SparingSuccessor returns the session for the links of a deletion. Unreachable nodes may have deleted the resource
+// sparingSuccessor returns the session for the links of a deletion. Unreachable nodes may have deleted the resource
 // already, and have created another one with its name. So the tombstones of shared links, and of the links of these
 // nodes, get the time of the last contact. The ID in the link deleted removes the resource there only if it is still
 // the same one.
-func SparingSuccessor(s *control.Session) *control.Session {
+func sparingSuccessor(s *control.Session) *control.Session {
 	gap := s.Unreachable()
 	id := max(schema.ResourceID.Of(s.Res).Get(s.Tree), schema.Deleted.Of(s.Res).Get(s.Tree))
 	if len(gap.Hosts) == 0 || id <= schema.DeletedWithoutID {
@@ -42,5 +42,5 @@ func DeleteRemains(s *control.Session) error {
 	if !membership.HasRemains(t, s.Res) {
 		return nil
 	}
-	return applyAsDecided(SparingSuccessor(s), rules.PlanDelete(t, s.Res, nil), decided)
+	return applyAsDecided(sparingSuccessor(s), rules.PlanDelete(t, s.Res, nil), decided)
 }

@@ -29,9 +29,9 @@ func SetSwitch(ctx context.Context, s *control.Session, sw schema.Flag, on, glob
 	}
 	if sw == schema.Connect && !on {
 		batch, _ := rules.PlanSetSwitch(s.Tree.Snapshot(), s.Res, s.Host, sw, on, global)
-		WarnFlushWaits(s, s.Status().Designated(), batch)
+		warnFlushWaits(s, s.Status().Designated(), batch)
 	}
-	if err := ApplySwitch(s, sw, on, global); err != nil || sw != schema.AllowReplay || on {
+	if err := applySwitch(s, sw, on, global); err != nil || sw != schema.AllowReplay || on {
 		return err
 	}
 	return awaitPaused(ctx, s, global)
@@ -119,7 +119,7 @@ func switchOn(s *control.Session, sw schema.Flag) error {
 		membership.Leave(s.Tree, s.Res, s.Host).State == membership.Announced) {
 		return s.Apply([]change.Op{change.Set(sw.Of(s.Res, s.Host).To(true))})
 	}
-	return ApplySwitch(s, sw, true, false)
+	return applySwitch(s, sw, true, false)
 }
 
 // Up turns all switches on, and waits until the disk is open. It fails if a resync is needed but has to wait.
@@ -142,14 +142,14 @@ func Up(ctx context.Context, s *control.Session) error {
 // closeDevice applies a batch that closes the device, and waits until it is closed. Before that it stops the services
 // that marsadm manages. Any other user of the device is an error.
 func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) error {
-	if err := CheckSnapshotsUnused(ctx, s); err != nil {
+	if err := checkSnapshotsUnused(ctx, s); err != nil {
 		return err
 	}
-	TellSnapshots(s, "stay, and can be read again after attach")
-	WarnStopsConfirming(s, batch)
+	tellSnapshots(s, "stay, and can be read again after attach")
+	warnStopsConfirming(s, batch)
 	act := func(moving bool) error {
 		if !(s.DryRun && moving) {
-			if err := AwaitUnused(ctx, s, s.Host); err != nil {
+			if err := awaitUnused(ctx, s, s.Host); err != nil {
 				return err
 			}
 		}
@@ -162,10 +162,10 @@ func closeDevice(ctx context.Context, s *control.Session, batch []change.Op) err
 		}
 		return awaitDetached(ctx, s)
 	}
-	if err := WithServices(ctx, s, symlinktree.NoHost, s.Host, act); err != nil {
+	if err := withServices(ctx, s, symlinktree.NoHost, s.Host, act); err != nil {
 		return err
 	}
-	return WarnServicesStopped(s, awaitDetached(ctx, s), want)
+	return warnServicesStopped(s, awaitDetached(ctx, s), want)
 }
 
 // Detach closes the disk.

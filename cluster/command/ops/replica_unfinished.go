@@ -36,8 +36,8 @@ func FinishEnds(s *control.Session, chosen func(membership.End) bool) error {
 	return nil
 }
 
-// RepeatEnd repeats a deletion or a departure that is already decided. Other nodes may have begun a successor since.
-func RepeatEnd(ctx context.Context, s *control.Session, end membership.End) error {
+// repeatEnd repeats a deletion or a departure that is already decided. Other nodes may have begun a successor since.
+func repeatEnd(ctx context.Context, s *control.Session, end membership.End) error {
 	same := func(e membership.End) bool { return e.Host == end.Host }
 	if err := FinishEnds(s, same); err != nil || s.DryRun {
 		return err
@@ -57,7 +57,7 @@ func finishEnd(s *control.Session, end membership.End, logs []logfile.Info) erro
 		if holdsLogs(s) {
 			logs = nil
 		}
-		return applyAsDecided(SparingSuccessor(s), rules.PlanDeletion(s.Tree.Snapshot(), s.Res, logs), end.Stamp)
+		return applyAsDecided(sparingSuccessor(s), rules.PlanDeletion(s.Tree.Snapshot(), s.Res, logs), end.Stamp)
 	}
 	if err := applyAsDecided(s, planLeave(s.On(end.Host)), end.Stamp); err != nil || writesBack(s) {
 		return err
@@ -88,8 +88,8 @@ func holdsLogs(s *control.Session) bool {
 	return membership.Holds(s.Tree, s.Res, s.Node) && s.DaemonExists()
 }
 
-// DeletableLogs returns the logs of the resource on this node; none while marsd closes an ended membership.
-func DeletableLogs(s *control.Session) []logfile.Info {
+// deletableLogs returns the logs of the resource on this node; none while marsd closes an ended membership.
+func deletableLogs(s *control.Session) []logfile.Info {
 	if writesBack(s) {
 		return nil
 	}
@@ -116,16 +116,16 @@ func awaitRelease(ctx context.Context, s *control.Session) error {
 	})
 }
 
-// FinishDeletion prepares the creation of a resource: it completes a deletion that was decided.
-func FinishDeletion(s *control.Session) error {
+// finishDeletion prepares the creation of a resource: it completes a deletion that was decided.
+func finishDeletion(s *control.Session) error {
 	if err := FinishEnds(s, func(e membership.End) bool { return e.Host == "" }); err != nil {
 		return err
 	}
 	return DeleteRemains(s)
 }
 
-// CancelDeletion cancels a deletion that was only announced. A creation calls it when its checks have passed.
-func CancelDeletion(s *control.Session) error {
+// cancelDeletion cancels a deletion that was only announced. A creation calls it when its checks have passed.
+func cancelDeletion(s *control.Session) error {
 	if end := membership.Deletion(s.Tree, s.Res); end.State == membership.Announced {
 		s.Inform("an unfinished deletion of %s is cancelled", s.Res)
 		return s.Apply(planCancelDeletion(s, end.Ending))
@@ -133,8 +133,8 @@ func CancelDeletion(s *control.Session) error {
 	return nil
 }
 
-// FinishMembership prepares the next membership of the host: it completes or cancels the end of the last one.
-func FinishMembership(ctx context.Context, s *control.Session) error {
+// finishMembership prepares the next membership of the host: it completes or cancels the end of the last one.
+func finishMembership(ctx context.Context, s *control.Session) error {
 	if end := membership.Leave(s.Tree, s.Res, s.Host); end.State == membership.Announced {
 		s.Inform("an unfinished leave-resource of %s is cancelled", s.Host)
 		if err := s.Apply([]change.Op{change.Delete(end.Link.Path)}); err != nil {

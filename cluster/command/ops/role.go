@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"mars/cluster/command/change"
 	"mars/cluster/command/control"
@@ -15,26 +16,27 @@ import (
 	"mars/cluster/model/remote"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
-// This part of the package has the commands about the primary role: handover, failover, the sync mode, and refused clients.
+// The code in role*.go has the commands about the primary role: handover, failover, the sync mode, and refused clients.
 
-// Primary makes the host primary: by a handover, or by force.
-func Primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
-	return takeRole(ctx, UntilDrained(s), ignoreSync, false)
+// primary makes the host primary: by a handover, or by force.
+func primary(ctx context.Context, s *control.Session, ignoreSync bool) error {
+	return takeRole(ctx, untilDrained(s), ignoreSync, false)
 }
 
-// UntilDrained returns a copy of the session whose waits end when a drain of the host begins before that is designated.
+// untilDrained returns a copy of the session whose waits end when a drain of the host begins before that is designated.
 // Such a drain finds no primary role there, and reports that the host may be switched off.
-func UntilDrained(s *control.Session) *control.Session {
+func untilDrained(s *control.Session) *control.Session {
 	mark := schema.Drained.Of(s.Host)
 	before := mark.Get(s.Tree)
-	return s.Unless(mark.Path, func(string) bool { return !s.Force && !before && DrainedWithoutRole(s) })
+	return s.Unless(mark.Path, func(string) bool { return !s.Force && !before && drainedWithoutRole(s) })
 }
 
-// DrainedWithoutRole reports whether the host is drained, and is not the designated primary.
-func DrainedWithoutRole(s *control.Session) bool {
+// drainedWithoutRole reports whether the host is drained, and is not the designated primary.
+func drainedWithoutRole(s *control.Session) bool {
 	return schema.Drained.Of(s.Host).Get(s.Tree) && !schema.Primary.Of(s.Res).Is(s.Tree, s.Host)
 }
 
@@ -97,7 +99,7 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 	if err := s.Apply(rules.PlanDesignate(s.Tree.Snapshot(), s.Res, s.Host)); err != nil {
 		return err
 	}
-	if err := AwaitPrimary(ctx, s); err != nil {
+	if err := awaitPrimary(ctx, s); err != nil {
 		if failover || slices.Contains(dead, designated) {
 			return err // the old primary is of no use, and marsd goes on here
 		}
@@ -110,13 +112,13 @@ func takeRole(ctx context.Context, s *control.Session, ignoreSync, failover bool
 func checkCandidate(s *control.Session, old string, ignoreSync bool) (asPaused bool, _ error) {
 	in := primaryInput(s, ignoreSync)
 	if s.Force && s.DryRun {
-		WarnForced(s, old) // before a refusal, because the administrator needs it to decide
+		warnForced(s, old) // before a refusal, because the administrator needs it to decide
 		in.FetchPaused = rules.CheckPrimary(s.Tree, in) != nil
 	}
 	if err := rules.CheckPrimary(s.Tree, in); err != nil {
 		return false, err
 	}
-	WarnServesDefect(s)
+	warnServesDefect(s)
 	if in.FetchPaused {
 		s.Plan("type first: marsadm pause-fetch %s", s.Res)
 	}
@@ -144,7 +146,7 @@ func admitRoleChange(ctx context.Context, s *control.Session, old string, dead [
 		return err
 	}
 	if !s.Force && old != s.Host && !slices.Contains(dead, old) && !rules.DiskFails(s.Tree, s.Res, old) {
-		if err := AwaitRetest(ctx, s, []string{s.Host}, s.Env.Clock()); err != nil {
+		if err := awaitRetest(ctx, s, []string{s.Host}, s.Env.Clock()); err != nil {
 			return err
 		}
 		if err := rules.CheckServiceCanFollow(s.Tree, s.Res, old, s.Host); err != nil {
@@ -163,15 +165,15 @@ func admitRoleChange(ctx context.Context, s *control.Session, old string, dead [
 	if s.Force || old == s.Host {
 		return nil
 	}
-	return Admit(ctx, s, exclusion.Handover, rules.AllowsHandover)
+	return admit(ctx, s, exclusion.Handover, rules.AllowsHandover)
 }
 
 // forceRole makes the host primary with the logs that it has. With asPaused, a dry run plans as if fetch were paused.
 func forceRole(ctx context.Context, s *control.Session, old string, asPaused bool) error {
 	if !s.DryRun {
-		WarnForced(s, old)
+		warnForced(s, old)
 	}
-	WarnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
+	warnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
 	if err := awaitFetchStopped(ctx, s); err != nil {
 		return err
 	}
@@ -187,7 +189,7 @@ func forceRole(ctx context.Context, s *control.Session, old string, asPaused boo
 	if err := giveUpDamage(s); err != nil {
 		return err
 	}
-	t := status.Tree(s.Tree.Snapshot())
+	t := symlinktree.Reader(s.Tree.Snapshot())
 	if asPaused {
 		t = change.After(t, change.Set(schema.Connect.Of(s.Res, s.Host).To(false)))
 	}
@@ -249,7 +251,7 @@ func failOverWithServices(ctx context.Context, s *control.Session) error {
 			return err
 		}
 	}
-	if err := AwaitPrimary(ctx, s); err != nil {
+	if err := awaitPrimary(ctx, s); err != nil {
 		return err
 	}
 	return startServices(ctx, s)
@@ -258,17 +260,17 @@ func failOverWithServices(ctx context.Context, s *control.Session) error {
 // handoverWithServices hands over the primary role together with the services that use the device. They are stopped on
 // the old primary first. If the handover fails, they are started there again.
 func handoverWithServices(ctx context.Context, s *control.Session, old, designated string) error {
-	if err := AwaitFullSize(ctx, s); err != nil {
+	if err := awaitFullSize(ctx, s); err != nil {
 		return err
 	}
-	return WithServices(ctx, s, s.Host, old, func(bool) error { return releaseOldPrimary(ctx, s, old, designated) })
+	return withServices(ctx, s, s.Host, old, func(bool) error { return releaseOldPrimary(ctx, s, old, designated) })
 }
 
 // giveUpDamage tells marsd to end the log of this host before its damage, and warns how much of the log is lost. marsd
 // accepts this for the present damage only.
 func giveUpDamage(s *control.Session) error {
 	if status.OtherDisk(s.Tree, string(s.Res), s.Host) {
-		return AdoptDisk(s)
+		return adoptDisk(s)
 	}
 	at, lost := status.OwnDamage(s.Tree, s.Res, s.Host)
 	if at == "" {
@@ -276,7 +278,7 @@ func giveUpDamage(s *control.Session) error {
 	}
 	s.Warn("the log of %s ends at %s from now on: %d bytes of log after that (%s) are discarded; "+
 		"logs after it are kept as given-up-log-* in the resource directory (leave the empty ones there, marsd needs them)",
-		s.Host, at, lost, status.HumanNumber(float64(lost)))
+		s.Host, at, lost, wording.HumanNumber(float64(lost)))
 	return s.Apply([]change.Op{change.Set(schema.GiveUp.Of(s.Res, s.Host).Path, at)})
 }
 
@@ -290,7 +292,7 @@ func releaseOldPrimary(ctx context.Context, s *control.Session, old, designated 
 		}
 		return missing == "" && err == nil, missing, err
 	}
-	if err := ApplySwitch(s, schema.Connect, true, false); err != nil {
+	if err := applySwitch(s, schema.Connect, true, false); err != nil {
 		return err
 	}
 	s = s.WhileSwitched(true, schema.Attach, schema.Connect, schema.AllowReplay)
@@ -372,9 +374,9 @@ func serves(s *control.Session) control.LinkIs {
 	return control.Reads(schema.DeviceOn.Of(s.Res, s.Host), true)
 }
 
-// AwaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch
+// awaitPrimary waits for the device, and then turns all switches on. After a forced handover into a split brain fetch
 // stays off until the administrator decides.
-func AwaitPrimary(ctx context.Context, s *control.Session) error {
+func awaitPrimary(ctx context.Context, s *control.Session) error {
 	if s.NoWait {
 		return nil
 	}
@@ -389,10 +391,10 @@ func AwaitPrimary(ctx context.Context, s *control.Session) error {
 	}
 	if order, incomplete := schema.CloneOf(s.Tree, s.Res); incomplete {
 		s.Warn("%s is %s, and has no device: marsadm why %[1]s", s.Res, order.Describe())
-	} else if err := AwaitFuse(ctx, s); err != nil {
+	} else if err := awaitFuse(ctx, s); err != nil {
 		return err
 	}
-	WarnRefusedClients(s)
+	warnRefusedClients(s)
 	if missing := rules.MissingSize(s.Tree, s.Res, s.Host); missing != "" && !s.DryRun {
 		s.Warn("%s", missing)
 	}
@@ -403,7 +405,7 @@ func AwaitPrimary(ctx context.Context, s *control.Session) error {
 		return nil
 	}
 	for _, sw := range []schema.Flag{schema.Attach, schema.Connect, schema.AllowSync, schema.AllowReplay} {
-		if err := ApplySwitch(s, sw, true, false); err != nil {
+		if err := applySwitch(s, sw, true, false); err != nil {
 			return err
 		}
 	}
@@ -423,7 +425,7 @@ func Secondary(ctx context.Context, s *control.Session) error {
 	}
 	old := rules.OldPrimary(s.Tree, s.Res)
 	before := schema.SystemdWant.Of(s.Res).Get(s.Tree)
-	err := WithServices(ctx, s, symlinktree.NoHost, old, func(moving bool) error {
+	err := withServices(ctx, s, symlinktree.NoHost, old, func(moving bool) error {
 		if old != "" && !(s.DryRun && moving) {
 			if err := awaitOnlyService(ctx, s, old); err != nil {
 				return err
@@ -463,7 +465,7 @@ func awaitSecondary(ctx context.Context, s *control.Session, old string, wasDesi
 	hidden := hiddenUserWatch{s: s, old: old}
 	err := untilDesignated(s, old).WhileWritable(old).Watching(hidden.check).AwaitLinks(ctx, "the device has disappeared", links...)
 	if err == nil || !wasDesignated || !hidden.keepsRole() {
-		return WarnServicesStopped(s, err, services)
+		return warnServicesStopped(s, err, services)
 	}
 	err = errors.Join(err, redesignate(s.Undoing(), old))
 	if services != symlinktree.NoHost && rules.TemplatesMove(s.Tree, s.Res) {
@@ -491,4 +493,19 @@ func staySecondary(ctx context.Context, s *control.Session, primary string) erro
 	}
 	s.Done("%s is secondary already; %s stays primary of %s (--host=%s demotes it)", s.Host, primary, s.Res, primary)
 	return nil
+}
+
+// PromoteOptions are the options of Promote.
+type PromoteOptions struct {
+	IgnoreSync bool          // the resync of a third member may start over
+	Live       bool          // the device stays open, and its users pause
+	MaxPause   time.Duration // of a live handover
+}
+
+// Promote makes the host primary, as marsadm primary does.
+func Promote(ctx context.Context, s *control.Session, o PromoteOptions) error {
+	if o.Live {
+		return ForgetHome(s, liveHandover(ctx, s, o.MaxPause, o.IgnoreSync))
+	}
+	return ForgetHome(s, SuggestLive(s, primary(ctx, s, o.IgnoreSync)))
 }

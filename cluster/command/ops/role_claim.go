@@ -78,7 +78,7 @@ func (c *claim) withdraw(s *control.Session) {
 }
 
 // awaitVoters returns the refusal of check if the voters lack a quorum for longer than an election takes.
-func awaitVoters(ctx context.Context, s *control.Session, check func(status.Tree, symlinktree.Resource, string) error) error {
+func awaitVoters(ctx context.Context, s *control.Session, check func(symlinktree.Reader, symlinktree.Resource, string) error) error {
 	refused := check(s.Tree, s.Res, s.Host)
 	if refused == nil || s.Force { // a claim asks the voters themselves
 		return nil

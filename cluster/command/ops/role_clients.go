@@ -30,15 +30,15 @@ func AdmitClients(ctx context.Context, s *control.Session) error {
 			return true, "", nil
 		})
 		if err != nil {
-			return WithHint(err, "the request stays. An address is refused as long as it is connected to another primary")
+			return withHint(err, "the request stays. An address is refused as long as it is connected to another primary")
 		}
 	}
 	s.Done("all addresses may connect to %s; a refused process has to be restarted", s.Res)
 	return nil
 }
 
-// WarnRefusedClients names the clients that the new device of the host refuses.
-func WarnRefusedClients(s *control.Session) {
+// warnRefusedClients names the clients that the new device of the host refuses.
+func warnRefusedClients(s *control.Session) {
 	if names, ok := schema.RefusedClients.Of(s.Res, s.Host).Lookup(s.Tree); ok {
 		s.Warn("%s refuses former clients, because they may have seen writes that are gone: %s. Stop them, then: marsadm admit-clients %s",
 			s.Res, names, s.Res)

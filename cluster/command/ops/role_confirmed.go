@@ -10,6 +10,7 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -23,7 +24,7 @@ func replaceLostPrimary(ctx context.Context, s *control.Session, lost string) er
 			return true, "", nil
 		}
 		if c := s.Status().Report(s.Host); c.Replay.Rest > 0 && c.Active.Replay {
-			return false, status.HumanNumber(float64(c.Replay.Rest)) + " are not replayed yet", nil
+			return false, wording.HumanNumber(float64(c.Replay.Rest)) + " are not replayed yet", nil
 		}
 		if status.RestoredBehind(t, s.Res, lost, s.Host) {
 			return false, "", refusal.WouldLoseData.New(
@@ -70,7 +71,7 @@ func adoptReinstalled(ctx context.Context, s *control.Session) error {
 		return err
 	}
 	for _, u := range rules.DisksOf(s.Tree, s.Res, s.Host) {
-		if _, err := MeasureDisk(s, rules.Disk{Path: u.Path}); err != nil {
+		if _, err := measureDisk(s, rules.Disk{Path: u.Path}); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -51,7 +52,7 @@ type failoverRun struct {
 	list    []FailoverOutcome
 	silent  []string
 	resumed []change.Op // restores the switches that were turned on to fetch
-	forNode bool        // see FailOverForNode
+	forNode bool        // see failOverForNode
 	asked   bool        // silent is up to date for the next attempt
 }
 
@@ -62,6 +63,9 @@ var errReplan = errors.New("the plan of the failover is out of date")
 // Failover makes the host primary of all resources. It changes no role before all are checked, and before the logs that
 // other members have are here.
 func Failover(ctx context.Context, s *control.Session, resources []string, o FailoverOptions) ([]FailoverOutcome, error) {
+	if err := checkFailover(s, resources, o); err != nil {
+		return nil, err
+	}
 	if s.Host != s.Node {
 		return nil, refusal.New("run it on "+s.Host, "only %s itself can tell which members it reaches", s.Host)
 	}
@@ -72,10 +76,10 @@ func Failover(ctx context.Context, s *control.Session, resources []string, o Fai
 	return f.list, f.run(ctx)
 }
 
-// FailOverForNode fails over the resource of the session, as a part of a command for nodes. It refuses if the primary answers.
+// failOverForNode fails over the resource of the session, as a part of a command for nodes. It refuses if the primary answers.
 // silent is the result of FindSilent for all nodes. The host can be another node: it has answered, and has passed on
 // each heartbeat that it has received.
-func FailOverForNode(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (FailoverOutcome, error) {
+func failOverForNode(ctx context.Context, s *control.Session, silent []string, o FailoverOptions) (FailoverOutcome, error) {
 	f := &failoverRun{FailoverOptions: o, s: s, list: []FailoverOutcome{{Res: s.Res, s: s}}, silent: silent, forNode: true}
 	c := s.Status()
 	f.asked = !slices.ContainsFunc(symlinktree.Members(c.Tree, s.Res), func(m string) bool { return c.Silent(m) != slices.Contains(silent, m) })
@@ -137,11 +141,11 @@ func (f *failoverRun) plan(ctx context.Context, x *FailoverOutcome) (err error) 
 	if err == nil && !s.Force && before.Method == rules.Promotion && x.WithSilent > before.WithSilent {
 		return refusal.WouldLoseData.New("bring it back; or repeat the command to go on without them",
 			"%s has become unreachable, with %s that %s still lacks",
-			strings.Join(before.Sources, " or "), status.SizeText(x.WithSilent), s.Host)
+			strings.Join(before.Sources, " or "), wording.SizeText(x.WithSilent), s.Host)
 	}
-	if err == nil && !x.confirmed && NeedsConsent(x.Failover, f.silent) {
+	if err == nil && !x.confirmed && needsConsent(x.Failover, f.silent) {
 		x.confirmed = true
-		return ConfirmStale(s, x.Failover)
+		return confirmStale(s, x.Failover)
 	}
 	if err != nil || x.Method != rules.Handover {
 		return err
@@ -166,14 +170,14 @@ func (f *failoverRun) plan(ctx context.Context, x *FailoverOutcome) (err error) 
 	return s.AwaitChecked(ctx, "a handover is possible", possible)
 }
 
-// NeedsConsent reports whether a planned failover can lose more than the lag. An old primary that answers sends the rest
+// needsConsent reports whether a planned failover can lose more than the lag. An old primary that answers sends the rest
 // of its log, even if it has to be fenced.
-func NeedsConsent(f rules.Failover, silent []string) bool {
+func needsConsent(f rules.Failover, silent []string) bool {
 	return f.Stale != "" && slices.Contains(silent, f.Old)
 }
 
-// ConfirmStale needs consent to such a failover.
-func ConfirmStale(s *control.Session, f rules.Failover) error {
+// confirmStale needs consent to such a failover.
+func confirmStale(s *control.Session, f rules.Failover) error {
 	return s.RequireConsent(control.Hazard{
 		Effects:  []string{f.Stale},
 		Question: fmt.Sprintf("Fail %s over nevertheless?", s.Res),
@@ -208,7 +212,7 @@ func (f *failoverRun) fetch(ctx context.Context, x *FailoverOutcome) error {
 	}
 	if x.Fetch > 0 {
 		s.Inform("%s: %s has %s that %s lacks: fetching them first",
-			s.Res, strings.Join(x.Sources, " or "), status.SizeText(x.Fetch), s.Host)
+			s.Res, strings.Join(x.Sources, " or "), wording.SizeText(x.Fetch), s.Host)
 	}
 	if err := f.resume(s); err != nil {
 		return err
@@ -216,7 +220,7 @@ func (f *failoverRun) fetch(ctx context.Context, x *FailoverOutcome) error {
 	err := s.WhileSwitched(true, schema.Attach, schema.Connect).Await(ctx, s.Where(),
 		"the logs of the other members are here", []string{s.Res.Dir(), schema.StatusDir.Of(s.Res, s.Host).Path}, lacks)
 	if err != nil {
-		return WithHint(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"),
+		return withHint(s.Explain(err, "wrn-fetch-stalled", "inf-fetch", "err-replay-stop"),
 			fmt.Sprintf("no role has changed. Repeat it, or run it on %s; to go on without these logs: %s",
 				rules.Words(x.Sources), rules.ForceHint(s.Res)))
 	}
@@ -256,11 +260,11 @@ func (f *failoverRun) state(_ context.Context, x *FailoverOutcome) error {
 		s.Inform("%s: failing over to %s without a handover", s.Res, s.Host)
 	}
 	if x.Method == rules.Promotion {
-		WarnServesDefect(s)
+		warnServesDefect(s)
 		for _, line := range x.Statement() {
 			s.Inform("%s: %s", s.Res, line)
 		}
-		WarnLack(s, x.Lacks, f.silent)
+		warnLack(s, x.Lacks, f.silent)
 		now := s.Status()
 		for _, m := range status.Members(s.Tree, string(s.Res)) {
 			if m == x.Old && x.hasLog {
@@ -270,7 +274,7 @@ func (f *failoverRun) state(_ context.Context, x *FailoverOutcome) error {
 			}
 		}
 	}
-	x.FlushBlocks = WarnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
+	x.FlushBlocks = warnFlushWaits(s, s.Host, rules.AsPrimary(s.Tree, s.Res, s.Host))
 	return nil
 }
 
@@ -354,8 +358,8 @@ func finishFailover(ctx context.Context, s *control.Session, x *FailoverOutcome)
 		}
 		return nil
 	})
-	if err := AwaitPrimary(ctx, waiting); err != nil {
-		return WithHint(err, hint)
+	if err := awaitPrimary(ctx, waiting); err != nil {
+		return withHint(err, hint)
 	}
 	replacesOther := x.Old != "" && x.Old != s.Host
 	mayHaveLost := x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0
@@ -408,4 +412,25 @@ func (f *failoverRun) warnPartial() {
 		f.s.Warn("%s has the primary role of %s, but not of %s; repeating the command moves the rest",
 			f.s.Host, rules.Words(here), rules.Words(elsewhere))
 	}
+}
+
+// checkFailover refuses wrong arguments, and resources of which the host is no member.
+func checkFailover(s *control.Session, resources []string, o FailoverOptions) error {
+	if len(resources) == 0 {
+		return refusal.Usage("failover needs a resource")
+	}
+	if err := o.check(s); err != nil {
+		return err
+	}
+	return refusal.Join(lists.Map(resources, func(res string) error {
+		_, err := s.For(res).Admit(rules.Access{})
+		return s.For(res).Named(err)
+	}))
+}
+
+func (o FailoverOptions) check(s *control.Session) error {
+	if o.MaxLoss != nil && *o.MaxLoss < 0 {
+		return refusal.Usage("%s: MaxLoss is negative", s.Command)
+	}
+	return nil
 }

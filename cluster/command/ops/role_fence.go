@@ -93,7 +93,7 @@ func (f *failoverRun) awaitFence(ctx context.Context, x *FailoverOutcome) error 
 		return stopped || gaveUp, "no answer from " + x.Old, nil
 	})
 	if err != nil || s.DryRun {
-		return WithHint(err, "switch "+x.Old+" off, then again")
+		return withHint(err, "switch "+x.Old+" off, then again")
 	}
 	if err := f.fetchFenced(ctx, s, x, fence.End); err != nil {
 		return err

@@ -9,8 +9,8 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/model/member"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -37,7 +37,7 @@ func (f *failoverRun) awaitRestore(ctx context.Context, x *FailoverOutcome) erro
 	err := s.Measuring(control.InWords).Await(ctx, s.Where(), "the pre-resync snapshot is restored", dirs, func(t *symlinktree.Snapshot) (bool, string) {
 		switch v := state.Get(t); {
 		case v.Phase == schema.StateRestoring:
-			return false, status.SizeText(v.Bytes) + " are written"
+			return false, wording.SizeText(v.Bytes) + " are written"
 		case order.Exists(t):
 			return false, "marsd has not begun yet"
 		case !member.Read(t, s.Res, s.Host).HasContent():
@@ -46,7 +46,7 @@ func (f *failoverRun) awaitRestore(ctx context.Context, x *FailoverOutcome) erro
 		return schema.IsAttached.Of(s.Res, s.Host).Get(t), "the disk is not attached yet"
 	})
 	if err != nil {
-		return WithHint(err, fmt.Sprintf("no role has changed, and marsd continues the restore; repeat marsadm failover --force %s", s.Res))
+		return withHint(err, fmt.Sprintf("no role has changed, and marsd continues the restore; repeat marsadm failover --force %s", s.Res))
 	}
 	if !member.Read(s.Tree, s.Res, s.Host).HasContent() {
 		return refusal.New(fmt.Sprintf("marsadm why %s", s.Res), "%s cannot restore its pre-resync snapshot: %s",

@@ -17,8 +17,8 @@ import (
 // This file is about a service that the keys declare. marsd starts and stops it with the designation, so a command only
 // waits for the result, and undoes its change after a failure.
 
-// AwaitService waits until the service runs on the host, which is the designated primary. A failure ends the wait.
-func AwaitService(ctx context.Context, s *control.Session) error {
+// awaitService waits until the service runs on the host, which is the designated primary. A failure ends the wait.
+func awaitService(ctx context.Context, s *control.Session) error {
 	_, incomplete := schema.CloneOf(s.Tree, s.Res)
 	if !service.Follows(s.Tree, s.Res) || incomplete || s.NoWait {
 		return nil
@@ -52,9 +52,9 @@ func awaitRunning(ctx context.Context, s *control.Session) error {
 // retestTime is how long a member can need to notice that a fault of its service has ended, and to report that.
 const retestTime = 5 * time.Second
 
-// AwaitRetest waits while one of the hosts reports a failed health test, at most for retestTime after begun. The report
+// awaitRetest waits while one of the hosts reports a failed health test, at most for retestTime after begun. The report
 // can be outdated, and must not refuse a handover right after the repair of a network.
-func AwaitRetest(ctx context.Context, s *control.Session, hosts []string, begun time.Time) error {
+func awaitRetest(ctx context.Context, s *control.Session, hosts []string, begun time.Time) error {
 	end := begun.Add(min(retestTime, s.Timeout/2))
 	passes := func(t *symlinktree.Snapshot) (bool, string, error) {
 		for _, host := range hosts {
@@ -75,19 +75,19 @@ func AwaitRetest(ctx context.Context, s *control.Session, hosts []string, begun 
 // service has stopped.
 func awaitOnlyService(ctx context.Context, s *control.Session, holder string) error {
 	if !service.IsActive(s.Tree, s.Res, holder) || s.Force {
-		return AwaitUnused(ctx, s, holder)
+		return awaitUnused(ctx, s, holder)
 	}
-	if err := CheckOutsideMounts(s, holder); err != nil {
+	if err := checkOutsideMounts(s, holder); err != nil {
 		return err
 	}
-	if err := AwaitAttachments(ctx, s); err != nil {
+	if err := awaitAttachments(ctx, s); err != nil {
 		return err
 	}
 	return rules.CheckNoAttachment(s.Tree, s.Res)
 }
 
-// CheckOutsideMounts refuses to stop the service on holder if this command would itself prevent an unmount.
-func CheckOutsideMounts(s *control.Session, holder string) error {
+// checkOutsideMounts refuses to stop the service on holder if this command would itself prevent an unmount.
+func checkOutsideMounts(s *control.Session, holder string) error {
 	if holder != s.Node {
 		return nil
 	}
@@ -121,7 +121,7 @@ func awaitServiceStopped(ctx context.Context, s *control.Session, old string) er
 	if err != nil || s.DryRun {
 		return err
 	}
-	return AwaitUnused(ctx, s, old)
+	return awaitUnused(ctx, s, old)
 }
 
 // stopOrReturn follows marsadm secondary. If the service does not leave the device unused, old is designated again.
@@ -165,7 +165,7 @@ func startOrReturn(ctx context.Context, s *control.Session, old string) error {
 	if timedOut {
 		return err // no time is left to wait, and marsd does the rest
 	}
-	if failed := AwaitService(ctx, back); failed != nil {
+	if failed := awaitService(ctx, back); failed != nil {
 		s.Warn("%v", failed)
 	}
 	return err

@@ -13,8 +13,8 @@ import (
 	"mars/symlinktree"
 )
 
-// WarnFlushWaits warns if too few members can confirm a FLUSH on primary once batch has been applied.
-func WarnFlushWaits(s *control.Session, primary string, batch []change.Op) (warned bool) {
+// warnFlushWaits warns if too few members can confirm a FLUSH on primary once batch has been applied.
+func warnFlushWaits(s *control.Session, primary string, batch []change.Op) (warned bool) {
 	why := rules.WhyFlushWaits(*s.Status(), primary, batch)
 	if why != "" {
 		s.Warn("%s: afterwards no FLUSH is answered, and applications block: %s. To let %s answer alone: %s",
@@ -23,11 +23,11 @@ func WarnFlushWaits(s *control.Session, primary string, batch []change.Op) (warn
 	return why != ""
 }
 
-// WarnStopsConfirming warns if a FLUSH of another primary would block, because after a batch the session's host no
+// warnStopsConfirming warns if a FLUSH of another primary would block, because after a batch the session's host no
 // longer confirms it.
-func WarnStopsConfirming(s *control.Session, batch []change.Op) {
+func warnStopsConfirming(s *control.Session, batch []change.Op) {
 	if p := s.Status().Designated(); p != s.Host {
-		WarnFlushWaits(s, p, batch)
+		warnFlushWaits(s, p, batch)
 	}
 }
 

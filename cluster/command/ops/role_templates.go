@@ -63,10 +63,10 @@ func awaitClosed(ctx context.Context, s *control.Session, holder string) error {
 	return errors.Join(err, failed)
 }
 
-// WithServices stops the services on holder and then calls act, which needs the device closed. want is the host on
+// withServices stops the services on holder and then calls act, which needs the device closed. want is the host on
 // which they run next. If either fails, the services are started again where they were. If act succeeds they stay
 // stopped, even if the caller then waits for its effect in vain.
-func WithServices(ctx context.Context, s *control.Session, want, holder string, act func(moving bool) error) error {
+func withServices(ctx context.Context, s *control.Session, want, holder string, act func(moving bool) error) error {
 	before := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	moving, err := stopServices(ctx, s, want, holder)
 	if err == nil {
@@ -78,9 +78,9 @@ func WithServices(ctx context.Context, s *control.Session, want, holder string, 
 	return err
 }
 
-// WarnServicesStopped warns that the services stay stopped, if a command fails after its change has been written: marsd
+// warnServicesStopped warns that the services stay stopped, if a command fails after its change has been written: marsd
 // will carry it out, and the services must not use the device then. It returns err.
-func WarnServicesStopped(s *control.Session, err error, before string) error {
+func warnServicesStopped(s *control.Session, err error, before string) error {
 	now := schema.SystemdWant.Of(s.Res).Get(s.Tree)
 	if err != nil && before != now && before != symlinktree.NoHost {
 		s.Warn("%s of %s stays in effect, and its services stay stopped; to start them again: "+
@@ -125,7 +125,7 @@ const serviceGrace = 30 * time.Second
 // startServices starts the services on this host after a change of the primary role, or waits until marsd has done so.
 func startServices(ctx context.Context, s *control.Session) error {
 	if service.Follows(s.Tree, s.Res) {
-		return AwaitService(ctx, s)
+		return awaitService(ctx, s)
 	}
 	if !rules.TemplatesMove(s.Tree, s.Res) || s.NoServices {
 		return nil

@@ -86,7 +86,7 @@ func WaitResource(ctx context.Context, s *control.Session, condition string) err
 	if err := s.Await(ctx, s.Where(), c.Text, dirs, met); err != nil || c.What != "device" || !c.Wanted {
 		return err
 	}
-	return AwaitFuse(ctx, s)
+	return awaitFuse(ctx, s)
 }
 
 // IsConsistent reports whether the consistency of the disk has the wanted value, and describes the present one.

@@ -5,27 +5,26 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"mars/internal/sys/linux"
 	"mars/internal/sys/vfs"
 )
 
-// This part of the package preallocates the image file in which "setup --dir" creates the file system for the logs. The file
-// shares its file system with the disks of a pool, which could otherwise use up the space that it has not allocated.
+// This file preallocates the image file in which "setup --dir" creates the file system for the logs. The file shares
+// its file system with the disks of a pool, which could otherwise use up the space that it has not allocated.
 
 // RootImageName is the name of the file. By this name, a packaged rule of udev turns discard off for its loop device.
 const RootImageName = "mars-root.img"
 
-// RootImageBelow returns the image that has the file system of a directory; "" if that is another file system.
-func RootImageBelow(dir string) string {
+// rootImageBelow returns the image that has the file system of a directory; "" if that is another file system.
+func rootImageBelow(dir string) string {
 	var st unix.Stat_t
 	if unix.Stat(dir, &st) != nil {
 		return ""
 	}
-	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/loop/backing_file", unix.Major(st.Dev), unix.Minor(st.Dev)))
-	path := strings.TrimSpace(string(text))
+	path := linux.BlockDevice(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))).BackingFile()
 	if filepath.Base(path) != RootImageName || unix.Access(path, unix.W_OK) != nil { // a container does not have the file
 		return ""
 	}

@@ -38,8 +38,8 @@ func TestAllocate(t *testing.T) {
 	run("mount", "-o", "loop", image, root)
 	defer testutil.Unmount(t, root)
 
-	if RootImageBelow(root) != image || RootImageBelow(pool) != "" {
-		t.Errorf("the root lies on %q, and the pool on %q", RootImageBelow(root), RootImageBelow(pool))
+	if rootImageBelow(root) != image || rootImageBelow(pool) != "" {
+		t.Errorf("the root lies on %q, and the pool on %q", rootImageBelow(root), rootImageBelow(pool))
 	}
 	if err := AllocateRootImage(image); !errors.Is(err, unix.ENOSPC) || allocated() > size/2 {
 		t.Errorf("in a small pool, the image has got %d bytes: %v", allocated(), err)

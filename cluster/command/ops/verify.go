@@ -19,10 +19,12 @@ import (
 	"mars/cluster/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
-// This part of the package has the commands about scrubs (marsadm verify), which compare the copies and repair differences.
+// The code in verify*.go has the commands about scrubs (marsadm verify), which compare the copies and repair
+// differences.
 
 // Verify requests a scrub of all copies, or joins the one that runs, and waits for its result. It returns an error with
 // the code Different or Incomplete unless all copies are equal and match their scrub checksums. The copies are nil if it
@@ -37,7 +39,7 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 	case repair:
 		mode = schema.VerifyRepair
 	}
-	order, err := OrderVerify(ctx, s, mode, from)
+	order, err := orderVerify(ctx, s, mode, from)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +47,7 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 		s.Done("the scrub of %s runs; marsadm status %s shows its progress and result", s.Res, s.Res)
 		return nil, nil
 	}
-	err = AwaitVerify(ctx, s, order.Token)
+	err = awaitVerify(ctx, s, order.Token)
 	if err != nil || s.DryRun {
 		return nil, err
 	}
@@ -57,8 +59,8 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 	return copies, cmp.Or(err, archivesErr)
 }
 
-// OrderVerify requests a scrub, unless the running one does the same, and returns its request.
-func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode, from string) (order schema.VerifyOrder, err error) {
+// orderVerify requests a scrub, unless the running one does the same, and returns its request.
+func orderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode, from string) (order schema.VerifyOrder, err error) {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return order, err
 	}
@@ -70,7 +72,7 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 	if err := rules.CheckRepairSource(c, from, s.Force); err != nil {
 		return order, err
 	}
-	if err := Admit(ctx, s, exclusion.OfVerify(mode)); err != nil {
+	if err := admit(ctx, s, exclusion.OfVerify(mode)); err != nil {
 		return order, err
 	}
 	state := verifystate.Read(c.Tree, s.Res)
@@ -83,7 +85,7 @@ func OrderVerify(ctx context.Context, s *control.Session, mode schema.VerifyMode
 	}
 	if rules.CanJoinVerify(state, order) {
 		s.Inform("a scrub of %s has been running for %s; this command follows it",
-			s.Res, status.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
+			s.Res, wording.SpanText(c.Age(schema.Verify.Of(s.Res).Read(c.Tree).Stamp).Seconds()))
 		return state.Latest(), nil
 	}
 	return order, s.Apply([]change.Op{change.Set(schema.Verify.Of(s.Res).To(order))})
@@ -101,9 +103,9 @@ func statusDirs(s *control.Session) []string {
 // verdictGrace is how long the verdicts of a finished scrub may take to arrive.
 const verdictGrace = 2 * time.Second
 
-// AwaitVerify waits until the scrub with that token, or one that has replaced it, is finished. It tolerates a change of
+// awaitVerify waits until the scrub with that token, or one that has replaced it, is finished. It tolerates a change of
 // the primary that takes less than s.Window, the time after which a node counts as unreachable.
-func AwaitVerify(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
+func awaitVerify(ctx context.Context, s *control.Session, token schema.VerifyToken) error {
 	var finished time.Time
 	var failure error
 	primaryLastSeen := s.Env.Clock()

@@ -51,7 +51,7 @@ func RestoreKept(ctx context.Context, s *control.Session, token, from string) er
 		return refusal.New(fmt.Sprintf("run it on %s, while that is primary", keeperOf(s, token)), "only the primary can write kept sectors")
 	}
 	daemonErr := s.NeedDaemon(ctx)
-	admitErr := Admit(ctx, s, exclusion.Repair)
+	admitErr := admit(ctx, s, exclusion.Repair)
 	if err := cmp.Or(daemonErr, admitErr); err != nil {
 		return err
 	}
@@ -80,8 +80,8 @@ func keeperOf(s *control.Session, token string) string {
 	return "the node that the repair has named"
 }
 
-// DeleteKept deletes the sectors that repairs have kept more than --keep-backup-hours ago.
-func DeleteKept(s *control.Session) error {
+// deleteKept deletes the sectors that repairs have kept more than --keep-backup-hours ago.
+func deleteKept(s *control.Session) error {
 	dir := schema.MemberLocalDir.Of(s.Res, s.Node).Path
 	entries, _ := s.Env.FS.ReadDir(filepath.Join(s.Tree.Root(), dir)) // only members have it
 	var batch []change.Op

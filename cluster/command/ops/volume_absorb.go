@@ -23,6 +23,12 @@ import (
 //  2. It gives these disks to the volume, and ends all memberships of other. No disk ever belongs to both resources.
 //  3. It requests the volume, and deletes the rest of other.
 func AbsorbResource(ctx context.Context, s *control.Session, name string, other symlinktree.Resource) error {
+	if err := symlinktree.ValidName(string(other)); err != nil {
+		return refusal.Usage("resource %q: %v", other, err)
+	}
+	if err := rules.CheckVolumeName(name); err != nil {
+		return err
+	}
 	if other == s.Res {
 		return refusal.Usage("%s cannot become a volume of itself", other)
 	}
@@ -99,7 +105,7 @@ func (x *absorption) start(ctx context.Context) error {
 
 // awaitMembers waits until cond misses nothing about the members of the resource and its primary, which is this host.
 func awaitMembers(ctx context.Context, s *control.Session, what string,
-	cond func(status.Tree, symlinktree.Resource, string) (string, error),
+	cond func(symlinktree.Reader, symlinktree.Resource, string) (string, error),
 ) error {
 	return s.AwaitChecked(ctx, what, func(t *symlinktree.Snapshot) (bool, string, error) {
 		missing, err := cond(t, s.Res, s.Host)
@@ -178,7 +184,7 @@ func (x *absorption) finish(ctx context.Context, end []change.Op) error {
 		err = deliver(ctx, s, end, x.in.Silent)
 	}
 	if err == nil {
-		err = OrderLayout(ctx, s, next)
+		err = orderLayout(ctx, s, next)
 	}
 	if err != nil {
 		s.Warn("the disks of %s have all their data, but may belong to no resource now: repeat the command", x.other.Res)

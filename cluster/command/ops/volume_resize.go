@@ -37,9 +37,9 @@ func publishDiskSize(s *control.Session) error {
 	return s.Apply([]change.Op{change.Set(link.To(size))})
 }
 
-// Resize enlarges a volume to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
+// resize enlarges a volume to wanted bytes; 0: to the size of the smallest disk. The new part consists of zeroes.
 // With keepContent it has the content of the primary's disk, which the other members copy.
-func Resize(ctx context.Context, s *control.Session, name string, wanted int64, keepContent bool) error {
+func resize(ctx context.Context, s *control.Session, name string, wanted int64, keepContent bool) error {
 	if err := s.NeedDaemon(ctx); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func Resize(ctx context.Context, s *control.Session, name string, wanted int64, 
 		return err
 	}
 	if !keepContent {
-		if err := ConfirmZeroing(s, name, size); err != nil {
+		if err := confirmZeroing(s, name, size); err != nil {
 			return err
 		}
 	}
@@ -146,7 +146,7 @@ func awaitSize(ctx context.Context, s *control.Session, size int64, when string)
 		return nil
 	}
 	s.Done("resource %s has %d bytes %s", s.Res, size, when)
-	WarnOldSize(s, volume.First, size)
+	warnOldSize(s, volume.First, size)
 	return nil
 }
 
@@ -178,8 +178,8 @@ func awaitGrown(ctx context.Context, s *control.Session, size int64) error {
 	return errors.Join(err, failed)
 }
 
-// AwaitFullSize waits until the replica of this host has the size of the device, so that a handover does not shrink it.
-func AwaitFullSize(ctx context.Context, s *control.Session) error {
+// awaitFullSize waits until the replica of this host has the size of the device, so that a handover does not shrink it.
+func awaitFullSize(ctx context.Context, s *control.Session) error {
 	// A replica that grows by a layout record in the log would wait in vain in two cases. Without a primary, that
 	// record may never arrive. With a replay delay, rules.CheckPositions refuses the handover anyway.
 	serves := rules.Serves(s.Tree, s.Res, rules.OldPrimary(s.Tree, s.Res))

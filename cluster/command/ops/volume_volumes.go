@@ -22,7 +22,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package has the commands about volumes: adding, removing, absorbing and enlarging them.
+// The code in volume*.go has the commands about volumes: adding, removing, absorbing and enlarging them.
 
 // changeVolumes runs a command about a volume with the latest links of all members, while no other command changes the
 // disks of the resource on this node.
@@ -31,7 +31,7 @@ func changeVolumes(ctx context.Context, s *control.Session, name string, run fun
 		return refusal.New("run it on "+s.Host, "only %s itself can look at its disks", s.Host)
 	}
 	return s.Alone(ctx, func() error {
-		if err := AwaitOwnRole(ctx, s); err != nil {
+		if err := awaitOwnRole(ctx, s); err != nil {
 			return err
 		}
 		silent, err := s.WaitCluster(ctx, string(s.Res), control.ExchangeChanges)
@@ -46,17 +46,17 @@ func changeVolumes(ctx context.Context, s *control.Session, name string, run fun
 	})
 }
 
-// RoleTimeout is how long a command about a volume waits for a designated primary that is not primary yet.
-const RoleTimeout = 10 * time.Second
+// roleTimeout is how long a command about a volume waits for a designated primary that is not primary yet.
+const roleTimeout = 10 * time.Second
 
-// AwaitOwnRole gives marsd the time to become primary, as it does right after create-resource. The rules refuse the
+// awaitOwnRole gives marsd the time to become primary, as it does right after create-resource. The rules refuse the
 // command if that is not enough.
-func AwaitOwnRole(ctx context.Context, s *control.Session) error {
+func awaitOwnRole(ctx context.Context, s *control.Session) error {
 	starts := schema.Primary.Of(s.Res).Get(s.Tree) == s.Host && schema.Attach.Of(s.Res, s.Host).Get(s.Tree)
 	if !starts || rules.Serves(s.Tree, s.Res, s.Host) || s.DryRun || !s.HostRuns() {
 		return nil
 	}
-	short, cancel := s.Within(ctx, RoleTimeout)
+	short, cancel := s.Within(ctx, roleTimeout)
 	defer cancel()
 	err := s.AwaitLinks(short, "this node is primary", control.Reads(schema.IsPrimary.Of(s.Res, s.Host), true))
 	if late := (*refusal.TimeoutError)(nil); errors.As(err, &late) {
@@ -73,7 +73,7 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 			"its disks are in a pool, but a size without --size would make a file in the tree")
 	}
 	return changeVolumes(ctx, s, a.Volume, func(in rules.LayoutInput) error {
-		undo, err := MakeDisk(s, &a)
+		undo, err := makeDisk(s, &a)
 		if err != nil {
 			return err
 		}
@@ -89,10 +89,10 @@ func AddVolume(ctx context.Context, s *control.Session, a rules.Disk) error {
 				return undo(err)
 			}
 		}
-		if err := OrderLayout(ctx, s, next); err != nil {
+		if err := orderLayout(ctx, s, next); err != nil {
 			return err
 		}
-		return ReportAdded(ctx, s, next, a.Volume)
+		return reportAdded(ctx, s, next, a.Volume)
 	})
 }
 
@@ -104,14 +104,14 @@ func prepareVolume(ctx context.Context, s *control.Session, in rules.LayoutInput
 	if err := rules.CheckNoNewVolume(s.Tree, s.Res); err != nil {
 		return nil, err
 	}
-	if err := CheckDiskUse(s, a); err != nil {
+	if err := checkDiskUse(s, a); err != nil {
 		return nil, err
 	}
-	have, err := MeasureDisk(s, a)
+	have, err := measureDisk(s, a)
 	if err != nil {
 		return nil, err
 	}
-	block, err := BlockSizeOf(s, a)
+	block, err := blockSizeOf(s, a)
 	if err != nil {
 		return nil, err
 	}
@@ -121,23 +121,23 @@ func prepareVolume(ctx context.Context, s *control.Session, in rules.LayoutInput
 	} else if size > have {
 		return nil, refusal.New("enlarge the disk, or ask for less", "size %d is more than the %d bytes of %s", size, have, a.Path)
 	}
-	if err := ConfirmContent(s, a); err != nil {
+	if err := confirmContent(s, a); err != nil {
 		return nil, err
 	}
 	next, err := rules.NewLayout(s.Tree, s.Res, a.Volume, size)
 	if err != nil {
 		return nil, err
 	}
-	if err := ForgetDisks(ctx, s, in); err != nil {
+	if err := forgetDisks(ctx, s, in); err != nil {
 		return nil, err
 	}
-	TellUnusedRest(s, a, have)
+	tellUnusedRest(s, a, have)
 	return next, s.Apply([]change.Op{rules.PlanEqualDisk(s.Tree, s.Res, s.Host, a.Volume, a.Path),
 		change.Set(schema.VolumeBlockSize.Of(s.Res, a.Volume).To(block))})
 }
 
-// ForgetDisks deletes the old links of other members that could apply to a new volume.
-func ForgetDisks(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
+// forgetDisks deletes the old links of other members that could apply to a new volume.
+func forgetDisks(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
 	forget, err := rules.PlanForgetDisks(s.Tree, in)
 	if err != nil || len(forget) == 0 {
 		return err
@@ -180,9 +180,9 @@ func answerToLayout(t *symlinktree.Snapshot, s *control.Session, next volume.Lay
 	return false, nil
 }
 
-// OrderLayout asks marsd for a layout, and waits until the resource has it. It then deletes the request, also after a
+// orderLayout asks marsd for a layout, and waits until the resource has it. It then deletes the request, also after a
 // failure.
-func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) error {
+func orderLayout(ctx context.Context, s *control.Session, next volume.Layout) error {
 	link := schema.WantedLayout.Of(s.Res, s.Host)
 	if err := s.Apply([]change.Op{change.Set(link.To(next))}); err != nil || s.NoWait {
 		return err
@@ -205,9 +205,9 @@ func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) er
 		return false, "marsd has not carried out the request", rules.CheckDesignated(t, s.Res, s.Host)
 	})
 	if s.Host != s.Node { // a primary refuses that other nodes delete its requests; this one ends with the next layout
-		return WithHint(s.Explain(err, message.KeyResize), "the request stays; repeat the command")
+		return withHint(s.Explain(err, message.KeyResize), "the request stays; repeat the command")
 	}
-	err = WithHint(s.Explain(err, message.KeyResize), "the request is withdrawn; repeat the command if it is still wanted")
+	err = withHint(s.Explain(err, message.KeyResize), "the request is withdrawn; repeat the command if it is still wanted")
 	if withdrawn := s.Undoing().Apply([]change.Op{change.Delete(link.Path)}); err == nil {
 		return withdrawn
 	} else if withdrawn != nil {
@@ -216,8 +216,8 @@ func OrderLayout(ctx context.Context, s *control.Session, next volume.Layout) er
 	return err
 }
 
-// ReportAdded waits for the device of a volume that the primary has requested, and names the members that need a disk.
-func ReportAdded(ctx context.Context, s *control.Session, l volume.Layout, name string) error {
+// reportAdded waits for the device of a volume that the primary has requested, and names the members that need a disk.
+func reportAdded(ctx context.Context, s *control.Session, l volume.Layout, name string) error {
 	v, _ := l.Find(name)
 	device, path := volume.DeviceName(s.Res, name), diskstate.VolumeDisk(s.Tree, s.Res, s.Host, v).Path
 	if s.NoWait {
@@ -253,12 +253,12 @@ func awaitVolumeDevice(ctx context.Context, s *control.Session, name string) err
 			return present, rules.Describe(t, state), rules.CheckDesignated(t, s.Res, s.Host)
 		})
 	if err != nil {
-		return s.Explain(err, DeviceKeys...)
+		return s.Explain(err, deviceKeys...)
 	}
 	if BlockDevice(s.Tree, s.Res, s.Host, volume.First) != "" {
-		return AwaitBlockDeviceBriefly(ctx, s, "the block device")
+		return awaitBlockDeviceBriefly(ctx, s, "the block device")
 	}
-	return AwaitFuse(ctx, s)
+	return awaitFuse(ctx, s)
 }
 
 // giveDisk makes a disk a replica of an existing volume. On the primary it only finishes an earlier command.
@@ -281,14 +281,14 @@ func giveDisk(ctx context.Context, s *control.Session, v volume.Volume, a rules.
 	if err := rules.CheckGiveDisk(s.Tree, s.Res, s.Host, v, a); err != nil {
 		return err
 	}
-	have, err := MeasureUnused(s, a)
+	have, err := measureUnused(s, a)
 	if err != nil {
 		return err
 	}
 	if err := rules.CheckDiskSize(s.Tree, s.Res, a, have); err != nil {
 		return err
 	}
-	if err := ConfirmOverwrite(ctx, s, a); err != nil {
+	if err := confirmOverwrite(ctx, s, a); err != nil {
 		return err
 	}
 	s.Summarize("overwrite %s on %s with a replica of %s", a.Path, s.Host, device)
@@ -306,7 +306,7 @@ func giveDisk(ctx context.Context, s *control.Session, v volume.Volume, a rules.
 
 // repeatedAdd finishes an add-volume on the primary whose volume exists.
 func repeatedAdd(ctx context.Context, s *control.Session, v volume.Volume) error {
-	if err := DeleteDoneOrder(s); err != nil {
+	if err := deleteDoneOrder(s); err != nil {
 		return err
 	}
 	if err := awaitVolumeDevice(ctx, s, v.Name); err != nil {
@@ -317,21 +317,21 @@ func repeatedAdd(ctx context.Context, s *control.Session, v volume.Volume) error
 	return nil
 }
 
-// DeleteDoneOrder deletes a request that marsd has carried out after its command had ended.
-func DeleteDoneOrder(s *control.Session) error {
+// deleteDoneOrder deletes a request that marsd has carried out after its command had ended.
+func deleteDoneOrder(s *control.Session) error {
 	if exclusion.OrderedLayout(s.Tree, s.Res, s.Host) != nil || s.Host != s.Node {
 		return nil
 	}
 	return s.Apply(rules.DeleteAll(s.Tree, schema.WantedLayout.Of(s.Res, s.Host).Path))
 }
 
-// RemoveVolume removes a volume from the resource. Its pool disks are deleted, and other disks stay as they are.
-func RemoveVolume(ctx context.Context, s *control.Session, name string) error {
-	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error { return RemoveOnPrimary(ctx, s, in) })
+// removeVolume removes a volume from the resource. Its pool disks are deleted, and other disks stay as they are.
+func removeVolume(ctx context.Context, s *control.Session, name string) error {
+	return changeVolumes(ctx, s, name, func(in rules.LayoutInput) error { return removeOnPrimary(ctx, s, in) })
 }
 
-// RemoveOnPrimary removes a volume. The session is on the primary, and holds the lock.
-func RemoveOnPrimary(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
+// removeOnPrimary removes a volume. The session is on the primary, and holds the lock.
+func removeOnPrimary(ctx context.Context, s *control.Session, in rules.LayoutInput) error {
 	name := in.Name
 	now, ordered := schema.Layout.Of(s.Res).Get(s.Tree), exclusion.OrderedLayout(s.Tree, s.Res, s.Host)
 	v, exists := now.Find(name)
@@ -350,7 +350,7 @@ func RemoveOnPrimary(ctx context.Context, s *control.Session, in rules.LayoutInp
 		}
 	}
 	device, path := volume.DeviceName(s.Res, name), diskstate.VolumeDisk(s.Tree, s.Res, s.Host, v).Path
-	if err := OrderLayout(ctx, s, next); err != nil {
+	if err := orderLayout(ctx, s, next); err != nil {
 		return err
 	}
 	if s.NoWait {
@@ -399,7 +399,7 @@ func removeAbsent(s *control.Session, name string) error {
 		_, err := rules.FindVolume(s.Tree, s.Res, name)
 		return err
 	}
-	orderErr := DeleteDoneOrder(s)
+	orderErr := deleteDoneOrder(s)
 	releaseErr := s.Apply(rules.PlanReleaseVolume(s.Tree, s.Res, name))
 	if err := cmp.Or(orderErr, releaseErr); err != nil {
 		return err

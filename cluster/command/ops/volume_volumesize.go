@@ -61,6 +61,6 @@ func resizeVolume(ctx context.Context, s *control.Session, name string, size int
 		return err
 	}
 	s.Done("volume %s has %d bytes now", device, size)
-	WarnOldSize(s, name, size)
+	warnOldSize(s, name, size)
 	return nil
 }

@@ -43,7 +43,7 @@ func AccessFor(row *setting.Row) Access {
 }
 
 // CheckHost refuses to act on behalf of a host outside the cluster, unless forced.
-func CheckHost(t status.Tree, host string, force bool) error {
+func CheckHost(t symlinktree.Reader, host string, force bool) error {
 	if err := symlinktree.ValidName(host); err != nil {
 		return refusal.Usage("--host=%s: %v", host, err)
 	}
@@ -54,7 +54,7 @@ func CheckHost(t status.Tree, host string, force bool) error {
 }
 
 // CheckCluster refuses an operation that needs a cluster if node has none.
-func CheckCluster(t status.Tree, node string, a Access) error {
+func CheckCluster(t symlinktree.Reader, node string, a Access) error {
 	switch uuid, ok := t.Get(schema.UUID.Path); {
 	case a.NoCluster || a.ReadOnly:
 	case !ok:
@@ -67,7 +67,7 @@ func CheckCluster(t status.Tree, node string, a Access) error {
 }
 
 // CheckMember refuses an operation on a resource if host is no member, or if its disk has become too small.
-func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, force bool) error {
+func CheckMember(t symlinktree.Reader, r symlinktree.Resource, host string, a Access, force bool) error {
 	a.AnyResource = needsNoMembership(t, r, host, a)
 	if OnlyGuest(t, r, host, a) && !(force && a.Ends) {
 		return refusal.New(
@@ -99,7 +99,7 @@ func CheckMember(t status.Tree, r symlinktree.Resource, host string, a Access, f
 }
 
 // needsNoMembership reports whether host may run the operation on this resource without being a member.
-func needsNoMembership(t status.Tree, r symlinktree.Resource, host string, a Access) bool {
+func needsNoMembership(t symlinktree.Reader, r symlinktree.Resource, host string, a Access) bool {
 	switch {
 	case a.AnyResource:
 		return true
@@ -112,27 +112,27 @@ func needsNoMembership(t status.Tree, r symlinktree.Resource, host string, a Acc
 }
 
 // OnlyGuest reports whether the operation needs a member and host is only a guest.
-func OnlyGuest(t status.Tree, r symlinktree.Resource, host string, a Access) bool {
+func OnlyGuest(t symlinktree.Reader, r symlinktree.Resource, host string, a Access) bool {
 	needsMember := !a.AnyResource && !a.NewResource && !a.ReadOnly && !a.Guests
 	return needsMember && schema.Device.Of(r, host).Exists(t) && !schema.Disk.Of(r, host).Exists(t)
 }
 
 // Exists reports whether a resource has more links than the one of the highest log number.
-func Exists(t status.Tree, res string) bool { return status.Exists(t, res) }
+func Exists(t symlinktree.Reader, res string) bool { return status.Exists(t, res) }
 
 // Known returns the resources of the cluster that exist.
-func Known(t status.Tree) []string {
+func Known(t symlinktree.Reader) []string {
 	return slices.DeleteFunc(status.Resources(t), func(r string) bool { return !Exists(t, r) })
 }
 
 // Deleted reports whether there was a resource of that name. Its highest log number is kept.
-func Deleted(t status.Tree, res string) bool {
+func Deleted(t symlinktree.Reader, res string) bool {
 	return !Exists(t, res) && schema.MaxNr.Of(symlinktree.Resource(res)).Exists(t)
 }
 
 // AlreadyEnded returns why leave-resource, delete-resource or deactivate-guest has nothing to do; "" if there is work
 // left.
-func AlreadyEnded(t status.Tree, r symlinktree.Resource, host, node string, a Access) string {
+func AlreadyEnded(t symlinktree.Reader, r symlinktree.Resource, host, node string, a Access) string {
 	switch {
 	case !a.Ends, a.Deletes && membership.Deletion(t, r).State == membership.Decided:
 	case Deleted(t, string(r)):
@@ -145,7 +145,7 @@ func AlreadyEnded(t status.Tree, r symlinktree.Resource, host, node string, a Ac
 }
 
 // firstDiskNeeds returns how many bytes the first disk of host has to hold now.
-func firstDiskNeeds(t status.Tree, r symlinktree.Resource, host string) int64 {
+func firstDiskNeeds(t symlinktree.Reader, r symlinktree.Resource, host string) int64 {
 	size := diskstate.ReadSizes(t, r, host).Replica
 	if diskstate.HasVolumes(t, r, host) {
 		return schema.Layout.Of(r).Get(t).Cut(size).SizeOf(volume.First)
@@ -161,9 +161,9 @@ func RefuseConflict(c *exclusion.Conflict) error {
 	return refusal.New(c.Hint, "%v", c)
 }
 
-// CheckRunning refuses an operation that must not start now. It leaves out the running ones that ignore accepts, which
+// checkRunning refuses an operation that must not start now. It leaves out the running ones that ignore accepts, which
 // can be nil.
-func CheckRunning(t status.Tree, r symlinktree.Resource, starts exclusion.Kind, ignore func(exclusion.Operation) bool) error {
+func checkRunning(t symlinktree.Reader, r symlinktree.Resource, starts exclusion.Kind, ignore func(exclusion.Operation) bool) error {
 	return RefuseConflict(exclusion.Check(t, r, starts, ignore))
 }
 

@@ -18,8 +18,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides whether a node may create, join, leave or merge a cluster, and plans the changes of
-// the tree. It does no I/O; package admissionops carries the plans out.
+// The code in admission*.go decides whether a node may create, join, leave or merge a cluster, and plans the changes of
+// the tree. It does no I/O; package ops carries the plans out.
 
 // TreeVersion is the version of marsadm in the numbering of the original. It is also published as a link.
 const TreeVersion = "2.9"
@@ -83,7 +83,7 @@ type JoinInput struct {
 }
 
 // CheckJoinCluster refuses a join that cannot work.
-func CheckJoinCluster(t status.Tree, in JoinInput) error {
+func CheckJoinCluster(t symlinktree.Reader, in JoinInput) error {
 	switch uuid, ok := t.Get(schema.UUID.Path); {
 	case in.Peer == in.Host:
 		return refusal.New("name a node of the cluster that this one is to join", "a node cannot join itself")
@@ -103,7 +103,7 @@ func CheckJoinCluster(t status.Tree, in JoinInput) error {
 
 // JoinPending reports whether this node has asked to join a cluster and does not have its tree yet. The peer and addresses of that
 // request may be wrong.
-func JoinPending(t status.Tree) bool {
+func JoinPending(t symlinktree.Reader) bool {
 	uuid := schema.UUID.Get(t)
 	return uuid == symlinktree.AnyUUID
 }
@@ -111,7 +111,7 @@ func JoinPending(t status.Tree) bool {
 // PlanCancelJoin deletes the links that a pending join-cluster has written, except those in keep. The stamps of the tombstones are
 // preliminary, too, so that a link of the cluster that is joined later wins. Addresses that have come from a cluster stay: a tombstone
 // would take those nodes out of it.
-func PlanCancelJoin(t status.Tree, paths []string, keep ...string) []change.Op {
+func PlanCancelJoin(t symlinktree.Reader, paths []string, keep ...string) []change.Op {
 	var batch []change.Op
 	for _, p := range paths {
 		e, ok := t.Entry(p)
@@ -123,12 +123,12 @@ func PlanCancelJoin(t status.Tree, paths []string, keep ...string) []change.Op {
 }
 
 // AddressPaths returns the paths of the address links of all hosts.
-func AddressPaths(t status.Tree) []string {
+func AddressPaths(t symlinktree.Reader) []string {
 	return lists.Map(status.Hosts(t), func(h string) string { return schema.Address.Of(h).Path })
 }
 
 // PlanJoinCluster writes the links with which marsd finds the peer. Their stamps are preliminary.
-func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
+func PlanJoinCluster(t symlinktree.Reader, in JoinInput) []change.Op {
 	batch := clusterDirs(in.Host)
 	if JoinPending(t) { // the earlier request may have named another peer
 		batch = append(batch, PlanCancelJoin(t, AddressPaths(t), schema.Address.Of(in.Host).Path, schema.Address.Of(in.Peer).Path)...)
@@ -154,7 +154,7 @@ func PlanJoinCluster(t status.Tree, in JoinInput) []change.Op {
 }
 
 // CheckLeaveCluster refuses to leave the cluster while host is a member of resources, has a device open or votes, unless forced.
-func CheckLeaveCluster(t status.Tree, host string, force bool) error {
+func CheckLeaveCluster(t symlinktree.Reader, host string, force bool) error {
 	mine := lists.Filter(status.Resources(t), func(r string) bool {
 		return schema.Disk.Of(symlinktree.Resource(r), host).Exists(t)
 	})
@@ -175,7 +175,7 @@ func CheckLeaveCluster(t status.Tree, host string, force bool) error {
 }
 
 // PlanLeaveCluster revokes the key of host, and deletes its address and the messages about it. node is the machine on which the operation runs.
-func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
+func PlanLeaveCluster(t symlinktree.Reader, host, node string) []change.Op {
 	batch := planForgetAttachments(t, host)
 	for _, h := range status.Hosts(t) {
 		from := message.OfNode(h)
@@ -197,7 +197,7 @@ func PlanLeaveCluster(t status.Tree, host, node string) []change.Op {
 
 // planForgetAttachments deletes the links of a diskless client, because they would apply again if a node of that name
 // joins. Its client records stay, like those of a member.
-func planForgetAttachments(t status.Tree, host string) (batch []change.Op) {
+func planForgetAttachments(t symlinktree.Reader, host string) (batch []change.Op) {
 	for _, r := range symlinktree.Resources(t) {
 		batch = append(batch, DeleteAll(t, schema.OpenOrder.Of(r, host).Path, schema.Opened.Of(r, host).Path, schema.Guests.Of(r, host).Path)...)
 		for _, e := range t.List(schema.StatusDir.Of(r, host).Path) {
@@ -210,7 +210,7 @@ func planForgetAttachments(t status.Tree, host string) (batch []change.Op) {
 }
 
 // JoinedCluster reports whether join-cluster with this peer has been carried out.
-func JoinedCluster(t status.Tree, in JoinInput) bool {
+func JoinedCluster(t symlinktree.Reader, in JoinInput) bool {
 	uuid := schema.UUID.Get(t)
 	ip, known := t.Get(schema.Address.Of(in.Peer).Path)
 	inCluster := uuid != "" && uuid != symlinktree.AnyUUID
@@ -219,7 +219,7 @@ func JoinedCluster(t status.Tree, in JoinInput) bool {
 }
 
 // PlanRevoke revokes the key of a host, if it has one.
-func PlanRevoke(t status.Tree, host string) []change.Op {
+func PlanRevoke(t symlinktree.Reader, host string) []change.Op {
 	link := schema.Key.Of(host)
 	if key := link.Get(t); key.Key != "" && !key.Revoked {
 		return []change.Op{change.Set(link.To(schema.NodeKey{Key: key.Key, Revoked: true}))}
@@ -230,7 +230,7 @@ func PlanRevoke(t status.Tree, host string) []change.Op {
 // PlanExclude revokes the key of host by a command on node. An excluded host still has the cluster secret, with which it
 // could join under a new name. So the cluster admits only invited nodes from then on, unless an administrator has set the
 // admission. A node that revokes its own key leaves of its own accord, which changes no setting.
-func PlanExclude(t status.Tree, host, node string) []change.Op {
+func PlanExclude(t symlinktree.Reader, host, node string) []change.Op {
 	var batch []change.Op
 	isExcluded := host != node && schema.Key.Of(host).Exists(t)
 	if isExcluded && !schema.TokenRequired.Exists(t) {
@@ -240,7 +240,7 @@ func PlanExclude(t status.Tree, host, node string) []change.Op {
 }
 
 // CheckPinned refuses what depends on the keys of all nodes while a node has none.
-func CheckPinned(t status.Tree) error {
+func CheckPinned(t symlinktree.Reader) error {
 	if old := trust.Unpinned(t); len(old) > 0 {
 		return refusal.New("start marsd there", "the present marsd has not run on %s yet", Words(old))
 	}

@@ -20,7 +20,7 @@ type OtherCluster struct {
 }
 
 // ReadProbe returns the result of a probe, which marsd writes below probe-H.
-func ReadProbe(t status.Tree, host string) OtherCluster {
+func ReadProbe(t symlinktree.Reader, host string) OtherCluster {
 	f := OtherCluster{UUID: schema.ProbedUUID.Of(host).Get(t), IPs: map[string]string{}}
 	links := t.List(schema.ProbeDir.Of(host).Path)
 	for at, e := range schema.ProbedAddress.Row.In(links) {
@@ -35,7 +35,7 @@ func ReadProbe(t status.Tree, host string) OtherCluster {
 
 // CheckMerge refuses a merge if both clusters use a name for different hosts, or for resources. The original requires common names
 // instead.
-func CheckMerge(t status.Tree, f OtherCluster) error {
+func CheckMerge(t symlinktree.Reader, f OtherCluster) error {
 	for _, h := range status.Hosts(t) {
 		if ip := schema.Address.Of(h).Get(t); ip != "" && f.IPs[h] != "" && f.IPs[h] != ip {
 			return refusal.Exists.New("rename one of them", "both clusters have a host %s: %s here, %s there", h, ip, f.IPs[h])
@@ -50,7 +50,7 @@ func CheckMerge(t status.Tree, f OtherCluster) error {
 }
 
 // PlanMerge starts a merge. Nodes that are down now keep the uuid of their old cluster; the links with both uuids admit them later.
-func PlanMerge(t status.Tree, node, peer, addr, uuid string, f OtherCluster) []change.Op {
+func PlanMerge(t symlinktree.Reader, node, peer, addr, uuid string, f OtherCluster) []change.Op {
 	batch := []change.Op{
 		change.Set(schema.MergedUUID.Of(uuid).To("1")),
 		change.Set(schema.MergedUUID.Of(f.UUID).To("1")),
@@ -68,7 +68,7 @@ func PlanMerge(t status.Tree, node, peer, addr, uuid string, f OtherCluster) []c
 
 // PlanUnmerge cancels PlanMerge. It returns nil if links of the other cluster have arrived already. before is the tree from before the
 // merge. Any real link with the address of the peer is newer than the tombstone that is written here.
-func PlanUnmerge(before, t status.Tree, peer string, f OtherCluster) (batch []change.Op) {
+func PlanUnmerge(before, t symlinktree.Reader, peer string, f OtherCluster) (batch []change.Op) {
 	uuid := schema.UUID.Get(before)
 	if schema.UUID.Get(t) != uuid {
 		return nil

@@ -10,7 +10,6 @@ import (
 	"mars/cluster/model/message"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/trust"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -25,7 +24,7 @@ func entryOf(o change.Op) (e symlinktree.Entry, at schema.Place, ok bool) {
 }
 
 // otherAuthor returns the other node that has to write a link, because nodes do not take it from this one; "" if they do.
-func otherAuthor(t status.Tree, node string, o change.Op) string {
+func otherAuthor(t symlinktree.Reader, node string, o change.Op) string {
 	e, at, sent := entryOf(o)
 	if author := trust.Author(e, at); sent && author != node && trust.CanSign(t, author) && len(trust.Unpinned(t)) == 0 {
 		return author
@@ -34,7 +33,7 @@ func otherAuthor(t status.Tree, node string, o change.Op) string {
 }
 
 // CheckAuthority refuses a batch of which other nodes would ignore a change.
-func CheckAuthority(t status.Tree, node string, batch []change.Op) error {
+func CheckAuthority(t symlinktree.Reader, node string, batch []change.Op) error {
 	for _, o := range batch {
 		e, at, sent := entryOf(o)
 		cleansUp := e.IsDeleted() && at.Traits.Has(schema.Authored|schema.KeptWhileNeeded) // only here, which does no harm
@@ -62,7 +61,7 @@ type Order struct {
 
 // OrderFor returns the request that replaces the first changes of a batch. The request has no links if this node may
 // make the first change itself.
-func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
+func OrderFor(t symlinktree.Reader, node string, batch []change.Op) (order Order) {
 	for _, o := range batch {
 		at := schema.Find(o.Path)
 		needsOrder := otherAuthor(t, node, o) != "" && at.Traits.Has(schema.Orderable)
@@ -81,7 +80,7 @@ func OrderFor(t status.Tree, node string, batch []change.Op) (order Order) {
 
 // CheckUnprotected refuses an action that would destroy the protected recovery window of host. what completes "HOST
 // does not".
-func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) error {
+func CheckUnprotected(t symlinktree.Reader, r symlinktree.Resource, host, what string) error {
 	if !member.Read(t, r, host).Has(member.Protected) {
 		return nil
 	}
@@ -93,7 +92,7 @@ func CheckUnprotected(t status.Tree, r symlinktree.Resource, host, what string) 
 }
 
 // CheckMayServe refuses a host that marsd would not promote. It runs before the old primary is demoted.
-func CheckMayServe(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckMayServe(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if trust.IsBackup(t, host) {
 		return refusal.New("make a member primary", "%s is a backup node, which cannot be primary", host)
 	}

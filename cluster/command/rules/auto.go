@@ -104,7 +104,7 @@ func CheckFailoverMembers(c *status.Context, members, silent []string, force boo
 }
 
 // CheckVoters refuses a node that cannot vote now.
-func CheckVoters(t symlinktree.ReadonlyTree, nodes, silent []string) error {
+func CheckVoters(t symlinktree.Reader, nodes, silent []string) error {
 	for _, node := range nodes {
 		switch {
 		case trust.StandingOf(t, node) != trust.Member:

@@ -19,8 +19,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package compares cluster.yaml with the cluster, and checks that the cluster can reach the whole desired
-// state. It does no I/O; package desiredops carries the plan out.
+// The code in desired*.go compares cluster.yaml with the cluster, and checks that the cluster can reach the whole
+// desired state. It does no I/O; package ops carries the plan out.
 
 // DesiredPlan lists the changes that marsadm apply has to make. It is complete before the first change, so that a mistake in
 // cluster.yaml changes nothing.
@@ -59,7 +59,7 @@ const Restoring = "restore"
 // desiredPlanner has the cluster as it will be after the goals so far.
 type desiredPlanner struct {
 	status.Context // its pools lack the space of those goals
-	base           status.Tree
+	base           symlinktree.Reader
 	pools          map[string]change.Op // by path
 	primaries      map[string]int       // by host
 	hasVoters      bool
@@ -201,7 +201,7 @@ func (p *desiredPlanner) defaultsOf(isNew, unconfigured bool) desired.Settings {
 }
 
 // IsUnconfigured reports whether the creation of a resource was interrupted before its defaults were applied.
-func IsUnconfigured(t schema.Getter, r symlinktree.Resource) bool {
+func IsUnconfigured(t schema.Reader, r symlinktree.Resource) bool {
 	return schema.Unconfigured.Of(r).Exists(t) && !schema.Unconfigured.Of(r).Is(t, Restoring)
 }
 

@@ -12,10 +12,10 @@ import (
 	"mars/cluster/model/desired"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/service"
-	"mars/cluster/status"
 	"mars/internal/format/conf"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -27,7 +27,7 @@ type ServiceChange struct {
 }
 
 // Check refuses the value of a key. others has the services of the cluster.
-func (c ServiceChange) Check(t status.Tree, k *desired.Key, others *ServiceIndex) error {
+func (c ServiceChange) Check(t symlinktree.Reader, k *desired.Key, others *ServiceIndex) error {
 	switch {
 	case c.Want.Text(k) == desired.Off:
 		return nil
@@ -54,7 +54,7 @@ func isOfApplication(k *desired.Key) bool {
 }
 
 // checkOwn has the checks that concern no other resource.
-func (c ServiceChange) checkOwn(t status.Tree, k *desired.Key) error {
+func (c ServiceChange) checkOwn(t symlinktree.Reader, k *desired.Key) error {
 	v := c.Want.Service.Volumes[k.Volume]
 	switch k.Link {
 	case desired.Filesystem.Link:
@@ -86,12 +86,12 @@ func checkOptions(v service.Volume) error {
 // minXFS is the smallest volume that mkfs.xfs accepts, in bytes.
 const minXFS = 300 << 20
 
-func (c ServiceChange) checkFilesystem(t status.Tree, v service.Volume) error {
+func (c ServiceChange) checkFilesystem(t symlinktree.Reader, v service.Volume) error {
 	old := service.Declared(t, c.Res).Volume(v.Name).Filesystem
 	isNew := desired.SizesOf(t, c.Res)[v.Name] == 0 || service.FormatLink(c.Res, v.Name).Exists(t)
 	switch {
 	case isNew && v.Filesystem == conf.XFS && c.Sizes[v.Name] < minXFS:
-		return refusal.Usage("xfs needs a volume of at least %s; ext4 fits into less", status.SizeText(minXFS))
+		return refusal.Usage("xfs needs a volume of at least %s; ext4 fits into less", wording.SizeText(minXFS))
 	case !isNew && old != "" && old != v.Filesystem:
 		return refusal.New("if you have made the other file system yourself, set the key to off first",
 			"%s has %s, and marsd never formats a volume again", volume.DeviceName(c.Res, v.Name), old)
@@ -109,7 +109,7 @@ func addressesOf(s desired.Service) (list []netip.Addr) {
 }
 
 // nodeAddress returns the zero value for a node that is known by a name.
-func nodeAddress(t status.Tree, host string) netip.Addr {
+func nodeAddress(t symlinktree.Reader, host string) netip.Addr {
 	text := schema.Address.Of(host).Get(t)
 	if withPort, err := netip.ParseAddrPort(text); err == nil {
 		return withPort.Addr()
@@ -120,7 +120,7 @@ func nodeAddress(t status.Tree, host string) netip.Addr {
 
 // Plan returns the changes of the links of some keys. marsd acts on each link at once, so units and virtual IPs are
 // removed before the mounts change, and added afterwards.
-func (c ServiceChange) Plan(t status.Tree, keys []*desired.Key) []change.Op {
+func (c ServiceChange) Plan(t symlinktree.Reader, keys []*desired.Key) []change.Op {
 	var ending, ofVolumes, beginning []change.Op
 	for _, k := range keys {
 		switch {
@@ -135,7 +135,7 @@ func (c ServiceChange) Plan(t status.Tree, keys []*desired.Key) []change.Op {
 	return slices.Concat(ending, ofVolumes, beginning)
 }
 
-func (c ServiceChange) planKey(t status.Tree, k *desired.Key) []change.Op {
+func (c ServiceChange) planKey(t symlinktree.Reader, k *desired.Key) []change.Op {
 	v := c.Want.Service.Volumes[k.Volume]
 	switch k.Link {
 	case desired.Units.Link:
@@ -155,7 +155,7 @@ func (c ServiceChange) planKey(t status.Tree, k *desired.Key) []change.Op {
 }
 
 // planLink gives a link a value. The zero value deletes it.
-func planLink[T comparable](t status.Tree, link *schema.Link[T], value T) []change.Op {
+func planLink[T comparable](t symlinktree.Reader, link *schema.Link[T], value T) []change.Op {
 	var zero T
 	switch {
 	case value == zero:
@@ -179,7 +179,7 @@ func (p *desiredPlanner) checkService(g *Goal, now, want desired.Spec) {
 }
 
 // CheckNoTemplates refuses a resource whose units come from templates.
-func CheckNoTemplates(t status.Tree, r symlinktree.Resource) error {
+func CheckNoTemplates(t symlinktree.Reader, r symlinktree.Resource) error {
 	if schema.StartUnit.Of(r).Get(t) == "" {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 
 	"mars/cluster/model/desired"
 	"mars/cluster/model/service"
-	"mars/cluster/status"
 	"mars/symlinktree"
 )
 
@@ -40,7 +39,7 @@ type use struct {
 }
 
 // NewServiceIndex returns the index of the services in a tree.
-func NewServiceIndex(t status.Tree) *ServiceIndex {
+func NewServiceIndex(t symlinktree.Reader) *ServiceIndex {
 	x := &ServiceIndex{uses: map[servicePart][]use{}}
 	for _, r := range symlinktree.Resources(t) {
 		if service.Declared(t, r).Exists() {

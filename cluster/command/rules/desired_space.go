@@ -47,7 +47,7 @@ func (p *desiredPlanner) compareSizes(g *Goal, sizes map[string]int64) {
 		case size <= MinDisk:
 			p.check(g.Name, d.Key, refusal.Usage("%d bytes are too few; write a unit, as in 20G", size))
 		case old == 0 && name != volume.First:
-			p.check(g.Name, d.Key, CheckDeviceName(g.Name, name))
+			p.check(g.Name, d.Key, checkDeviceName(g.Name, name))
 			g.Differences = append(g.Differences, d)
 		default:
 			g.Differences = append(g.Differences, d)

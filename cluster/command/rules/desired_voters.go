@@ -7,14 +7,13 @@ import (
 	"mars/cluster/model/failover"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/setting"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
 // ChooseVoters returns count nodes that can vote: first the preferred ones, and then those of the sites with the fewest
 // voters.
-func ChooseVoters(t status.Tree, count int, preferred, silent []string) (chosen []string, err error) {
+func ChooseVoters(t symlinktree.Reader, count int, preferred, silent []string) (chosen []string, err error) {
 	able := desired.PossibleVoters(t, func(node string) bool { return slices.Contains(silent, node) })
 	if len(able) < count {
 		return nil, refusal.New("add or start nodes; a voter needs no pool", "%d nodes have to vote, but only %d can", count, len(able))

@@ -30,7 +30,7 @@ type Disk struct {
 }
 
 // CheckDiskUse refuses a disk that another resource or volume on the host uses, and a device name of another resource.
-func CheckDiskUse(t status.Tree, r symlinktree.Resource, host string, a Disk) error {
+func CheckDiskUse(t symlinktree.Reader, r symlinktree.Resource, host string, a Disk) error {
 	for _, u := range OtherDisks(t, r, host, a.Volume) {
 		if u.Path == a.Path {
 			return u.Refusal(a.Path)
@@ -88,7 +88,7 @@ func (u DiskUse) Refusal(path string) error {
 // DisksOf returns the disks of host for a resource, in the order of the volumes. It includes those of a volume that has
 // been requested, and of one that host keeps until its replay has reached the removal. Of a resource with one volume it
 // reads no subdirectory, because create-resource calls it for all resources.
-func DisksOf(t status.Tree, r symlinktree.Resource, host string) (list []DiskUse) {
+func DisksOf(t symlinktree.Reader, r symlinktree.Resource, host string) (list []DiskUse) {
 	volumes := []volume.Volume{{Name: volume.First}}
 	if l := schema.Layout.Of(r).Get(t); !l.IsPlain() {
 		volumes = slices.Concat(l.Volumes(), schema.ReplicaLayout.Of(r, host).Get(t).Volumes(),
@@ -103,7 +103,7 @@ func DisksOf(t status.Tree, r symlinktree.Resource, host string) (list []DiskUse
 }
 
 // OtherDisks returns the disks of host for all resources, except that of one volume.
-func OtherDisks(t status.Tree, r symlinktree.Resource, host, name string) (list []DiskUse) {
+func OtherDisks(t symlinktree.Reader, r symlinktree.Resource, host, name string) (list []DiskUse) {
 	for _, o := range status.Resources(t) {
 		list = append(list, DisksOf(t, symlinktree.Resource(o), host)...)
 	}
@@ -127,7 +127,7 @@ func (d Disk) checkFurther() error {
 }
 
 // DiskWords returns the present disks of host as the words of join-resource: DISK NAME=DISK.
-func DiskWords(t status.Tree, r symlinktree.Resource, host string) string {
+func DiskWords(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	words := []string{schema.Disk.Of(r, host).Get(t)}
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
 		if path := diskstate.VolumeDisk(t, r, host, v).Path; v.Name != volume.First && path != "" {
@@ -149,7 +149,7 @@ func CheckVolumeName(name string) error {
 
 // lacksPublished describes what host lacks of the writes that old has published, "" if it has all. It is for an old primary that does not
 // have its disk, and so cannot find the end of its own log.
-func lacksPublished(t status.Tree, r symlinktree.Resource, old, host string, last int) string {
+func lacksPublished(t symlinktree.Reader, r symlinktree.Resource, old, host string, last int) string {
 	theirs := schema.Version.Of(r, last, old).Text(t)
 	ours := schema.Version.Of(r, last, host).Text(t)
 	if theirs != ours {

@@ -9,6 +9,7 @@ import (
 	"mars/cluster/model/loss"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -22,15 +23,15 @@ type Loss struct {
 
 // String describes the amount and the time.
 func (l Loss) String() string {
-	text := fmt.Sprintf("%d bytes of log (%s", l.Bytes, status.HumanNumber(float64(l.Bytes)))
+	text := fmt.Sprintf("%d bytes of log (%s", l.Bytes, wording.HumanNumber(float64(l.Bytes)))
 	if l.Seconds >= 1 {
-		text += ", written in about " + status.HumanSeconds(l.Seconds)
+		text += ", written in about " + wording.HumanSeconds(l.Seconds)
 	}
 	return text + ")"
 }
 
 // LogsOnlyAt returns the part of the logs of host that no other member has.
-func LogsOnlyAt(t status.Tree, r symlinktree.Resource, host string) Loss {
+func LogsOnlyAt(t symlinktree.Reader, r symlinktree.Resource, host string) Loss {
 	l := Loss{Seconds: -1}
 	for _, part := range history.Read(t, r).Only(host, func(other string) bool { return !NeedsSync(t, r, other) }) {
 		l.Bytes += part.To - part.From
@@ -52,7 +53,7 @@ func LogsOnlyAt(t status.Tree, r symlinktree.Resource, host string) Loss {
 }
 
 // UnloggedOnlyAt reports whether host may have unlogged writes that a member lacks, and that no other member is known to have.
-func UnloggedOnlyAt(t status.Tree, r symlinktree.Resource, host string) (only bool) {
+func UnloggedOnlyAt(t symlinktree.Reader, r symlinktree.Resource, host string) (only bool) {
 	h := history.Read(t, r)
 	for _, other := range h.Hosts() {
 		switch {
@@ -86,13 +87,13 @@ func OnlyUnpublished(c *status.Context, l Loss, host string) bool {
 	return log.Host == p && log.Seq <= at.Log.Seq+1 && h.Relate(host, p).Kind == history.Ahead
 }
 
-// AwaitedSplit returns a split brain that an administrator has to resolve. Unlike OpenSplit it ignores abandoned
+// awaitedSplit returns a split brain that an administrator has to resolve. Unlike OpenSplit it ignores abandoned
 // copies, such as that of a former primary that stays dead.
-func AwaitedSplit(t status.Tree, r symlinktree.Resource) status.Split {
+func awaitedSplit(t symlinktree.Reader, r symlinktree.Resource) status.Split {
 	return splitWithout(t, r, func(m string) bool { return schema.Abandoned(t, r, m) || loss.RejoinExpected(t, r, m) })
 }
 
-func splitWithout(t status.Tree, r symlinktree.Resource, ignored func(member string) bool) status.Split {
+func splitWithout(t symlinktree.Reader, r symlinktree.Resource, ignored func(member string) bool) status.Split {
 	var without []change.Op
 	for _, m := range symlinktree.Members(t, r) {
 		if ignored(m) {

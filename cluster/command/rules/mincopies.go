@@ -6,7 +6,6 @@ import (
 	"mars/cluster/model/failover"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/trust"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -15,7 +14,7 @@ import (
 
 // SettleMinCopies returns the settings of automatic failover as they have to be stored for a sync mode. set.MinCopies is
 // the chosen value, or 0 for the default. It refuses a new default that leaves no spare copy.
-func SettleMinCopies(t status.Tree, r symlinktree.Resource, mode symlinktree.SyncMode, set schema.FailoverSettings) (schema.FailoverSettings, error) {
+func SettleMinCopies(t symlinktree.Reader, r symlinktree.Resource, mode symlinktree.SyncMode, set schema.FailoverSettings) (schema.FailoverSettings, error) {
 	set.MinCopiesIsDefault = false
 	if !set.Enabled() || !mode.IsSynchronous() {
 		return set, nil
@@ -62,7 +61,7 @@ func GivenMinCopies(option *int) (int, error) {
 }
 
 // CheckMinCopies refuses a value of min-copies that no FLUSH can meet.
-func CheckMinCopies(t status.Tree, r symlinktree.Resource, n int) error {
+func CheckMinCopies(t symlinktree.Reader, r symlinktree.Resource, n int) error {
 	if members := trust.FullMembers(t, r); n > len(members) {
 		return refusal.New("marsadm join-resource on another node first",
 			"no FLUSH would be answered: --min-copies is %d, but the members are %s", n, Words(members))

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
@@ -42,7 +43,7 @@ func (s NodeStep) IsEmpty() bool {
 }
 
 // secondaries returns the members of the resource that are not its primary.
-func (in NodeInput) secondaries(t status.Tree, r symlinktree.Resource) []string {
+func (in NodeInput) secondaries(t symlinktree.Reader, r symlinktree.Resource) []string {
 	return lists.Filter(in.Nodes, func(node string) bool { return schema.Disk.Of(r, node).Exists(t) && node != OldPrimary(t, r) })
 }
 
@@ -70,7 +71,7 @@ func Unsettled(c *status.Context, in NodeInput) string {
 }
 
 // checkReplica refuses a replica that needs an administrator first.
-func checkReplica(t status.Tree, r symlinktree.Resource, node string) error {
+func checkReplica(t symlinktree.Reader, r symlinktree.Resource, node string) error {
 	if member.Read(t, r, node).HasAny(member.LogDamaged, member.OtherDisk) || DiskFails(t, r, node) {
 		return refusal.New(fmt.Sprintf("on %s: marsadm why %s", node, r), "%s cannot use its disk or its log", node)
 	}
@@ -78,13 +79,13 @@ func checkReplica(t status.Tree, r symlinktree.Resource, node string) error {
 	case report.State == schema.ServiceStuck:
 		return refusal.InUse.New(fmt.Sprintf("marsadm why %s", r), "the service cannot be stopped on %s: %s", node, report.Problem)
 	case report.Active: // marsd is about to close the device
-		return CheckConfirmed(t, r, node)
+		return checkConfirmed(t, r, node)
 	}
 	// Until a started marsd has read the designation, the count of users can be from before its crash.
 	if schema.IsPrimary.Of(r, node).Get(t) && schema.KnownOrder.Of(r, node).Is(t, schema.Primary.Of(r).Read(t).Stamp) {
 		return CheckUnused(t, r, node, false)
 	}
-	return CheckConfirmed(t, r, node)
+	return checkConfirmed(t, r, node)
 }
 
 // PlanReturn plans the failback of the resource of c.
@@ -116,13 +117,13 @@ func PlanReturn(c *status.Context, in NodeInput) NodeStep {
 		s.LostTime = -1
 	}
 	if s.Err == nil && s.Target != "" && !slices.Contains(s.Rejoin, s.Target) {
-		s.Err = CheckContent(t, r, s.Target)
+		s.Err = checkContent(t, r, s.Target)
 	}
 	return s
 }
 
 // checkRejoin returns why node must not leave its branch, and notes what AdviseForce needs.
-func (s *NodeStep) checkRejoin(t status.Tree, node string, fork loss.Fork, in NodeInput) error {
+func (s *NodeStep) checkRejoin(t symlinktree.Reader, node string, fork loss.Fork, in NodeInput) error {
 	r := s.Res
 	_, accepted := loss.RejoinDue(t, r, node) // with the limits of automatic failover
 	switch {
@@ -134,7 +135,7 @@ func (s *NodeStep) checkRejoin(t status.Tree, node string, fork loss.Fork, in No
 		h := history.Read(t, r)
 		onlyNew := h.WrittenBeyond(fork.Holder, node) == 0 && !h.HasUnlogged(fork.Holder, node)
 		err := refusal.WouldLoseData.New(fmt.Sprintf("marsadm why %s", r),
-			"%s has %s of writes that %s lacks", node, status.SizeText(fork.Bytes()), fork.Holder)
+			"%s has %s of writes that %s lacks", node, wording.SizeText(fork.Bytes()), fork.Holder)
 		s.needsForce = cmp.Or(s.needsForce, err)
 		s.disputed = s.disputed || onlyNew || failover.HomeOf(t, r) == ""
 		return err

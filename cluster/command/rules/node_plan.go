@@ -14,8 +14,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package plans the commands for a whole node or site: which members become primary, which replicas rejoin,
-// and whether nodes may stop.
+// The code in node*.go plans the commands for a whole node or site: which members become primary, which replicas
+// rejoin, and whether nodes may stop.
 
 // NodeInput has what a plan depends on beside the tree.
 type NodeInput struct {
@@ -44,7 +44,7 @@ type NodeStep struct {
 }
 
 // Nodes returns the nodes of a list of names and of labels of pools, such as "a,site=east".
-func Nodes(t status.Tree, list string) (nodes []string, err error) {
+func Nodes(t symlinktree.Reader, list string) (nodes []string, err error) {
 	for _, item := range input.List(list) {
 		label, value, isLabel := strings.Cut(item, "=")
 		switch {
@@ -75,7 +75,7 @@ func about(c *status.Context, res, host string) *status.Context {
 
 // hasRole reports whether node is primary, or was demoted by a role change that was interrupted. A resource that an
 // administrator has left without a primary stays so.
-func hasRole(t status.Tree, r symlinktree.Resource, node string, in NodeInput) bool {
+func hasRole(t symlinktree.Reader, r symlinktree.Resource, node string, in NodeInput) bool {
 	old := OldPrimary(t, r)
 	had := schema.IsPrimary.Of(r, node).Get(t) || slices.Contains(schema.Home.Of(r).Get(t).Holders, node)
 	if old == node {
@@ -86,13 +86,13 @@ func hasRole(t status.Tree, r symlinktree.Resource, node string, in NodeInput) b
 }
 
 // Served returns the resources whose primary is one of the nodes.
-func Served(t status.Tree, in NodeInput) []string {
+func Served(t symlinktree.Reader, in NodeInput) []string {
 	return lists.Filter(Known(t), func(res string) bool {
 		return slices.ContainsFunc(in.Nodes, func(node string) bool { return hasRole(t, symlinktree.Resource(res), node, in) })
 	})
 }
 
 // NeedsLive reports whether the device is open, so that only a live handover can move the primary role.
-func NeedsLive(t status.Tree, r symlinktree.Resource) bool {
+func NeedsLive(t symlinktree.Reader, r symlinktree.Resource) bool {
 	return !HasApplication(t, r) && CheckUnused(t, r, OldPrimary(t, r), false) != nil
 }

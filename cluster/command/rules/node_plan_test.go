@@ -157,7 +157,7 @@ func TestRolesAreSpread(t *testing.T) {
 
 func TestHomeAcrossChains(t *testing.T) {
 	for chain, want := range map[string]string{"b": "a", "bc": "a", "bcb": "a", "ba": "", "bac": "a", "bC": "", "bCb": "c"} {
-		tree := status.Tree(three)
+		tree := symlinktree.Reader(three)
 		for step := range strings.SplitSeq(chain, "") { // a capital is a handover by a release that knows no home
 			to := strings.ToLower(step)
 			if to == step {

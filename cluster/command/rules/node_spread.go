@@ -86,7 +86,7 @@ type option struct {
 }
 
 // optionOf prices a step by its plan, which is exact where the links alone give an estimate.
-func optionOf(t status.Tree, s NodeStep, state member.State, old string) option {
+func optionOf(t symlinktree.Reader, s NodeStep, state member.State, old string) option {
 	o := option{Candidate: member.Candidate{
 		State:      state.Ignoring(member.Unreachable), // the command has asked each node itself
 		NeedsForce: s.Forced,
@@ -140,7 +140,7 @@ func planHandover(c *status.Context, in NodeInput) (s NodeStep) {
 	default:
 		_, err := CheckPositions(t, r, s.Old, c.Host)
 		s.Err = cmp.Or(CheckPrimary(t, PrimaryInput{Res: r, Host: c.Host, IgnoreSync: true}),
-			err, CheckContent(t, r, c.Host), CheckServiceCanFollow(t, r, s.Old, c.Host))
+			err, checkContent(t, r, c.Host), CheckServiceCanFollow(t, r, s.Old, c.Host))
 	}
 	return s
 }

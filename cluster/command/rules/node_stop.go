@@ -18,12 +18,12 @@ import (
 )
 
 // off reports whether a node is off, or may be switched off at any time.
-func (in NodeInput) off(t status.Tree, node string) bool {
+func (in NodeInput) off(t symlinktree.Reader, node string) bool {
 	return in.names(node) || in.silent(node) || failover.Drained(t, node)
 }
 
 // CheckDrainQuorum refuses to stop voters without which the others have no majority.
-func CheckDrainQuorum(t status.Tree, in NodeInput) error {
+func CheckDrainQuorum(t symlinktree.Reader, in NodeInput) error {
 	q := failover.QuorumOf(t, func(node string) bool { return in.off(t, node) })
 	left := lists.Filter(q.Voters, func(node string) bool { return !slices.Contains(q.Missing, node) })
 	if 2*len(left) > len(q.Voters) || !slices.ContainsFunc(q.Voters, in.names) {
@@ -117,7 +117,7 @@ func checkFlush(c *status.Context, in NodeInput) error {
 }
 
 // AfterHandover returns the tree as it will be after a step of a drain.
-func AfterHandover(t status.Tree, s NodeStep) status.Tree {
+func AfterHandover(t symlinktree.Reader, s NodeStep) symlinktree.Reader {
 	batch := AsPrimary(t, s.Res, s.Target)
 	if HasApplication(t, s.Res) {
 		batch = append(batch, change.Set(schema.OpenCount.Of(s.Res, s.Old).To(0)))

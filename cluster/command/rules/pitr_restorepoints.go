@@ -12,7 +12,7 @@ import (
 
 // CheckRoomForRestorePoint refuses a further restore point if the resource, or a member with retention, has reached its
 // limit.
-func CheckRoomForRestorePoint(t status.Tree, r symlinktree.Resource) error {
+func CheckRoomForRestorePoint(t symlinktree.Reader, r symlinktree.Resource) error {
 	named := 0
 	for range schema.Mark.Row.In(t.List(r.Dir())) {
 		named++

@@ -12,7 +12,7 @@ import (
 
 // CheckSnapshot refuses unless host can take a snapshot with this name, of the present or of an earlier point in time.
 // marsd checks the same with its own state.
-func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, fromWindow bool) error {
+func CheckSnapshot(t symlinktree.Reader, r symlinktree.Resource, host, name string, fromWindow bool) error {
 	if old, exists := schema.Snapshot.Of(r, host, name).Lookup(t); exists {
 		return SnapshotExists(r, name, old.Why)
 	}
@@ -24,7 +24,7 @@ func CheckSnapshot(t status.Tree, r symlinktree.Resource, host, name string, fro
 }
 
 // CheckDiskHasPosition refuses unless the disk of host is open and has the content of a log position.
-func CheckDiskHasPosition(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckDiskHasPosition(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	lacks := diskstate.LacksAtPosition(t, r, host)
 	switch why := fmt.Sprintf("marsadm why %s", r); {
 	case !schema.Attach.Of(r, host).Get(t):
@@ -32,7 +32,7 @@ func CheckDiskHasPosition(t status.Tree, r symlinktree.Resource, host string) er
 	case status.Unconfirmed(t, string(r), host):
 		return refusal.New(why, "the disk is not known to be a replica")
 	case len(lacks) > 0:
-		return refusal.New(why, "%s lacks the volume %s", host, DeviceNames(r, lacks))
+		return refusal.New(why, "%s lacks the volume %s", host, deviceNames(r, lacks))
 	case NeedsSync(t, r, host):
 		return refusal.New(why, "the disk is not consistent: its initial sync or resync has not finished")
 	case schema.IsEmergency.Of(r, host).Get(t):
@@ -42,7 +42,7 @@ func CheckDiskHasPosition(t status.Tree, r symlinktree.Resource, host string) er
 }
 
 // CheckComplete refuses a clone or a restore that lacks a part of its content.
-func CheckComplete(t status.Tree, r symlinktree.Resource) error {
+func CheckComplete(t symlinktree.Reader, r symlinktree.Resource) error {
 	if order, incomplete := schema.CloneOf(t, r); incomplete {
 		return refusal.New(fmt.Sprintf("marsadm why %s", r), "it is %s", order.Describe())
 	}

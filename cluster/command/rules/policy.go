@@ -55,7 +55,7 @@ func NextArchiveWriter(res policy.Resource, host string) (next policy.Member, ok
 
 // PlanTypedSetting records that an administrator has made a setting of a member by a command. So it does not come from
 // a policy, and no such setting has been lost unnoticed.
-func PlanTypedSetting(t status.Tree, r symlinktree.Resource, host string, k policy.Kind) []change.Op {
+func PlanTypedSetting(t symlinktree.Reader, r symlinktree.Resource, host string, k policy.Kind) []change.Op {
 	batch, link := DeleteAll(t, policy.Ended(k, r).Path), schema.Wishes.Of(r, host)
 	state := link.Get(t)
 	if k == policy.Retention {

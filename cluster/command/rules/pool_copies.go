@@ -15,8 +15,8 @@ import (
 
 // This file plans the replicas that a resource lacks. The plans only add: they change no role, and release no disk.
 
-// MaxCopies is the most copies that can be asked for. The link of the placement has room for about as many.
-const MaxCopies = 8
+// maxCopies is the most copies that can be asked for. The link of the placement has room for about as many.
+const maxCopies = 8
 
 // MaxReplacements is how many replicas for missing copies a node receives at a time, and how many its marsd requests.
 const MaxReplacements = 2
@@ -28,8 +28,8 @@ func CensusOf(c *status.Context) pool.Census {
 
 // CheckPolicy returns an error for a policy that makes no sense.
 func CheckPolicy(policy schema.CopyPolicy) error {
-	if policy.Copies < 1 || policy.Copies > MaxCopies {
-		return refusal.Usage("the number of copies is %d, and has to be from 1 to %d", policy.Copies, MaxCopies)
+	if policy.Copies < 1 || policy.Copies > maxCopies {
+		return refusal.Usage("the number of copies is %d, and has to be from 1 to %d", policy.Copies, maxCopies)
 	}
 	if policy.ReplaceAfter < 0 || len(policy.Pool)+len(policy.Spread) > symlinktree.MaxNewValue/8 {
 		return refusal.Usage("the time before a replacement is negative, or the name of the pool or label is too long")
@@ -38,7 +38,7 @@ func CheckPolicy(policy schema.CopyPolicy) error {
 }
 
 // CheckPolicyPools refuses the name of a pool or of a label that no pool has.
-func CheckPolicyPools(t status.Tree, policy schema.CopyPolicy) error {
+func CheckPolicyPools(t symlinktree.Reader, policy schema.CopyPolicy) error {
 	named := slices.DeleteFunc(pool.Offers(t), func(o pool.Offer) bool { return policy.Pool != "" && o.Name != policy.Pool })
 	switch {
 	case policy.Pool != "" && len(named) == 0:
@@ -96,7 +96,7 @@ func PlanCopies(c status.Context, timeout time.Duration, limit int, newID func()
 }
 
 // hasStalled reports whether a replacement of any resource stalls on host.
-func hasStalled(t status.Tree, host string) bool {
+func hasStalled(t symlinktree.Reader, host string) bool {
 	return slices.ContainsFunc(symlinktree.Resources(t), func(r symlinktree.Resource) bool {
 		return schema.Overdue.Of(r, host).Get(t).Stalled != ""
 	})

@@ -21,8 +21,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides where replicas in pools are placed, and when they are moved, replaced or released. It does
-// no I/O; package poolops and marsd carry the plans out.
+// The code in pool*.go decides where replicas in pools are placed, and when they are moved, replaced or released. It
+// does no I/O; package ops and marsd carry the plans out.
 
 // Move is the request to replace the replica of a host by a new one in a pool.
 type Move struct {
@@ -48,14 +48,14 @@ func CheckLive(m Move) error {
 }
 
 // HasReplica reports whether host is a member, is placed, or is being replaced.
-func HasReplica(t status.Tree, r symlinktree.Resource, host string) bool {
+func HasReplica(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	concerns := func(x schema.PlacedReplica) bool { return x.Host == host || x.Replaces == host }
 	return schema.Disk.Of(r, host).Exists(t) || slices.ContainsFunc(schema.Placed.Of(r).Get(t).Replicas, concerns)
 }
 
 // MoveTarget returns the host that replaces m.From by an unfinished move; "" if there is no such move. The opposite of
 // an unfinished move cancels it.
-func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
+func MoveTarget(t symlinktree.Reader, r symlinktree.Resource, m Move) (string, error) {
 	for _, x := range schema.Placed.Of(r).Get(t).Replicas {
 		switch oldStays := schema.Disk.Of(r, x.Replaces).Exists(t); {
 		case x.Replaces == "", !oldStays && (x.Host == m.From || x.Left): // the new replica needs a replacement itself
@@ -74,8 +74,8 @@ func MoveTarget(t status.Tree, r symlinktree.Resource, m Move) (string, error) {
 }
 
 // CheckMovable refuses to take the replica from a host if that could lose data. node runs the command.
-func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, silent, force bool) error {
-	split := AwaitedSplit(t, r)
+func CheckMovable(t symlinktree.Reader, r symlinktree.Resource, host, node string, silent, force bool) error {
+	split := awaitedSplit(t, r)
 	if schema.GivenUp(t, r, host) || loss.RejoinExpected(t, r, host) {
 		split = status.DetectSplit(t, string(r))
 	}
@@ -91,7 +91,7 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, sile
 	case silent && !force:
 		return refusal.New("bring it back; or --force, which leaves its disk there", "%s does not answer", host)
 	case !silent && split.Found:
-		return refusal.WouldLoseData.New(SplitHint(t, r, "resolve it first", host),
+		return refusal.WouldLoseData.New(splitHint(t, r, "resolve it first", host),
 			"split brain between %s and %s", split.Host1, split.Host2)
 	case trust.IsBackup(t, host): // it cannot request a move itself
 		return CheckUnprotected(t, r, host, "leave it")
@@ -102,7 +102,7 @@ func CheckMovable(t status.Tree, r symlinktree.Resource, host, node string, sile
 }
 
 // PlanMove returns the placement with a new replica, which is the last one, or refuses.
-func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move,
+func PlanMove(t symlinktree.Reader, r symlinktree.Resource, offers []pool.Offer, m Move,
 	newID func() string) (schema.Placement, error) {
 	p := schema.Placed.Of(r).Get(t)
 	offers = slices.DeleteFunc(offers, func(o pool.Offer) bool { return o.Host == m.From })
@@ -132,7 +132,7 @@ func PlanMove(t status.Tree, r symlinktree.Resource, offers []pool.Offer, m Move
 }
 
 // retentionOf returns the retention of the first of the hosts that has one.
-func retentionOf(t status.Tree, r symlinktree.Resource, hosts ...string) string {
+func retentionOf(t symlinktree.Reader, r symlinktree.Resource, hosts ...string) string {
 	for _, host := range hosts {
 		if window, keeps := schema.Retained.Of(r, host).Lookup(t); keeps {
 			return window.Policy().String()
@@ -142,7 +142,7 @@ func retentionOf(t status.Tree, r symlinktree.Resource, hosts ...string) string 
 }
 
 // addReplica chooses the pool of a new replica, and returns the placement with that as its last one.
-func addReplica(t status.Tree, r symlinktree.Resource, offers []pool.Offer, q pool.Request, added schema.PlacedReplica,
+func addReplica(t symlinktree.Reader, r symlinktree.Resource, offers []pool.Offer, q pool.Request, added schema.PlacedReplica,
 	newID func() string) (schema.Placement, error) {
 	p := schema.Placed.Of(r).Get(t)
 	if _, err := FindSyncSource(t, r, ""); err != nil {
@@ -156,7 +156,7 @@ func addReplica(t status.Tree, r symlinktree.Resource, offers []pool.Offer, q po
 	}
 	// An unfinished move must not block the replacement of a missing copy.
 	harmless := func(op exclusion.Operation) bool { return added.Queued && op.Kind == exclusion.Move }
-	if err := CheckRunning(t, r, exclusion.Move, harmless); err != nil {
+	if err := checkRunning(t, r, exclusion.Move, harmless); err != nil {
 		return p, err
 	}
 	chosen, err := ChooseReplicas(offers, q, newID)
@@ -172,7 +172,7 @@ func addReplica(t status.Tree, r symlinktree.Resource, offers []pool.Offer, q po
 }
 
 // checkPrimaryHasDisk refuses a new replica that could not begin its copy.
-func checkPrimaryHasDisk(t status.Tree, r symlinktree.Resource) error {
+func checkPrimaryHasDisk(t symlinktree.Reader, r symlinktree.Resource) error {
 	p := schema.Primary.Of(r).Get(t)
 	if why := status.AttachError(t, r, p); why != "" {
 		return refusal.New(fmt.Sprintf("first, on another member: marsadm primary %s", r), "its primary %s cannot open its disk%s", p, why)
@@ -185,7 +185,7 @@ func withoutHost(list []schema.PlacedReplica, host string) []schema.PlacedReplic
 }
 
 // PlanEndMove takes host out of the placement. With release its node deletes its pool disks.
-func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release bool) (batch []change.Op) {
+func PlanEndMove(t symlinktree.Reader, r symlinktree.Resource, host string, release bool) (batch []change.Op) {
 	link := schema.Placed.Of(r)
 	p := link.Get(t)
 	if old, placed := p.On(host); placed && release && !schema.Release.Of(r, old.ID).Exists(t) {
@@ -211,7 +211,7 @@ func PlanEndMove(t status.Tree, r symlinktree.Resource, host string, release boo
 
 // PlanReleaseMoved releases the pool disks of a member that is about to leave. That counts from PlanEndMove on. Disks of
 // volumes that a failover has left behind stay, because no other member has them.
-func PlanReleaseMoved(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanReleaseMoved(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	old, placed := schema.Placed.Of(r).Get(t).On(host)
 	if !placed || !pool.Joined(t, r, old) {
 		return nil
@@ -226,19 +226,19 @@ func PlanReleaseMoved(t status.Tree, r symlinktree.Resource, host string) []chan
 }
 
 // IsCancellation reports whether a move is the opposite of an unfinished one.
-func IsCancellation(t status.Tree, r symlinktree.Resource, m Move) bool {
+func IsCancellation(t symlinktree.Reader, r symlinktree.Resource, m Move) bool {
 	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
 	return from.Replaces != "" && from.Replaces == m.To
 }
 
 // hasNoConsistentVolume reports whether the member host needs a full resync before any of its volumes can be used.
-func hasNoConsistentVolume(t status.Tree, r symlinktree.Resource, host string) bool {
+func hasNoConsistentVolume(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return NeedsSync(t, r, host) && diskstate.ConsistentSize(t, r, host) == 0
 }
 
 // NeedsComparison reports whether a move would delete pool disks with a complete copy that the new replica was not
 // compared with. If the two differ, a majority has to have confirmed the new one.
-func NeedsComparison(t status.Tree, r symlinktree.Resource, m Move) bool {
+func NeedsComparison(t symlinktree.Reader, r symlinktree.Resource, m Move) bool {
 	if !pool.IsMember(t, r, m.From) || IsCancellation(t, r, m) || hasNoConsistentVolume(t, r, m.From) {
 		return false
 	}
@@ -249,7 +249,7 @@ func NeedsComparison(t status.Tree, r symlinktree.Resource, m Move) bool {
 }
 
 // PlanChangeReplica changes the entry of a host in the placement, if it has one.
-func PlanChangeReplica(t status.Tree, r symlinktree.Resource, host string, edit func(*schema.PlacedReplica)) []change.Op {
+func PlanChangeReplica(t symlinktree.Reader, r symlinktree.Resource, host string, edit func(*schema.PlacedReplica)) []change.Op {
 	p := schema.Placed.Of(r).Get(t)
 	i := slices.IndexFunc(p.Replicas, func(x schema.PlacedReplica) bool { return x.Host == host })
 	if i < 0 {
@@ -260,7 +260,7 @@ func PlanChangeReplica(t status.Tree, r symlinktree.Resource, host string, edit 
 }
 
 // PlanMovedProtection protects the recovery window of a replica that has replaced a protected one.
-func PlanMovedProtection(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
+func PlanMovedProtection(t symlinktree.Reader, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
 	link := schema.Protect.Of(r, replica.Host)
 	if !replica.Protect || replica.Replaces != "" || link.Exists(t) || schema.Primary.Of(r).Is(t, replica.Host) {
 		return nil
@@ -269,7 +269,7 @@ func PlanMovedProtection(t status.Tree, r symlinktree.Resource, replica schema.P
 }
 
 // PlanKeepMoved undoes the PlanReleaseMoved of an interrupted move. The member may have written since.
-func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanKeepMoved(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	if old, placed := schema.Placed.Of(r).Get(t).On(host); placed {
 		return DeleteAll(t, schema.Release.Of(r, old.ID).Path)
 	}
@@ -278,7 +278,7 @@ func PlanKeepMoved(t status.Tree, r symlinktree.Resource, host string) []change.
 
 // CancelsUnusable reports whether a move cancels another one whose new replica is not usable yet. Then nothing can be lost,
 // whatever state the other members are in.
-func CancelsUnusable(t status.Tree, r symlinktree.Resource, m Move) bool {
+func CancelsUnusable(t symlinktree.Reader, r symlinktree.Resource, m Move) bool {
 	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
 	var unusable bool
 	if schema.Disk.Of(r, m.From).Exists(t) {
@@ -291,7 +291,7 @@ func CancelsUnusable(t status.Tree, r symlinktree.Resource, m Move) bool {
 
 // Keeper returns the member that has to be up to date before the replica of m.From is removed. That is m.To. For a
 // forced cancellation it is the primary, because the node that the move has tried to replace can be dead.
-func Keeper(t status.Tree, r symlinktree.Resource, m Move, force bool) string {
+func Keeper(t symlinktree.Reader, r symlinktree.Resource, m Move, force bool) string {
 	from, _ := schema.Placed.Of(r).Get(t).On(m.From)
 	primary := schema.Primary.Of(r).Get(t)
 	if force && from.Replaces == m.To && primary != m.From && schema.Disk.Of(r, primary).Exists(t) {
@@ -301,7 +301,7 @@ func Keeper(t status.Tree, r symlinktree.Resource, m Move, force bool) string {
 }
 
 // CheckReplacement refuses to remove a replica unless the one on host can replace it.
-func CheckReplacement(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+func CheckReplacement(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) error {
 	primary := schema.Primary.Of(r).Get(t)
 	for _, h := range []string{host, primary} {
 		if slices.Contains(silent, h) {

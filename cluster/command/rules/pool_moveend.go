@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/command/change"
 	"mars/cluster/model/pool"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -15,7 +14,7 @@ import (
 // or undo it.
 
 // PlanRemoval records that the move removes the replica of m.From, and which of its switches are on.
-func PlanRemoval(t status.Tree, r symlinktree.Resource, m Move) []change.Op {
+func PlanRemoval(t symlinktree.Reader, r symlinktree.Resource, m Move) []change.Op {
 	p := schema.Placed.Of(r).Get(t)
 	added, _ := p.On(m.To)
 	if IsCancellation(t, r, m) {
@@ -35,13 +34,13 @@ func PlanRemoval(t status.Tree, r symlinktree.Resource, m Move) []change.Op {
 }
 
 // HasClosed reports whether an interrupted move has switched the replica of host off.
-func HasClosed(t status.Tree, r symlinktree.Resource, host string) bool {
+func HasClosed(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	_, end, _ := pool.Removal(t, r)
 	return end.Host == host && !schema.Attach.Of(r, host).Get(t)
 }
 
 // OppositeRemoval returns the host whose replica an interrupted command removes, if m asks for the opposite; else "".
-func OppositeRemoval(t status.Tree, r symlinktree.Resource, m Move) string {
+func OppositeRemoval(t symlinktree.Reader, r symlinktree.Resource, m Move) string {
 	to, end, ok := pool.Removal(t, r)
 	takesPart := m.From == to.Host || m.From == to.Replaces
 	if !ok || m.From == end.Host || !takesPart {
@@ -54,12 +53,12 @@ func OppositeRemoval(t status.Tree, r symlinktree.Resource, m Move) string {
 }
 
 // HasLeft reports whether the removal of a replica cannot be undone any more.
-func HasLeft(t status.Tree, r symlinktree.Resource, host string) bool {
+func HasLeft(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return !schema.Disk.Of(r, host).Exists(t)
 }
 
 // PlanReopen undoes the removal, unless the member has left: it keeps its disks, and gets its switches again.
-func PlanReopen(t status.Tree, r symlinktree.Resource) []change.Op {
+func PlanReopen(t symlinktree.Reader, r symlinktree.Resource) []change.Op {
 	to, end, ok := pool.Removal(t, r)
 	if !ok || HasLeft(t, r, end.Host) {
 		return nil

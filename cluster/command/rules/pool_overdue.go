@@ -84,7 +84,7 @@ func PlanOverdue(c *status.Context, heardHalfFor time.Duration, unchanged Unchan
 }
 
 // planAcquittals deletes the verdicts on hosts that are not overdue. It keeps those that a primary wrote for lack of space.
-func planAcquittals(t status.Tree, r symlinktree.Resource, overdue []string) (batch []change.Op) {
+func planAcquittals(t symlinktree.Reader, r symlinktree.Resource, overdue []string) (batch []change.Op) {
 	for _, host := range OverdueHosts(t, r) {
 		forSpace := schema.Overdue.Of(r, host).Get(t).ForSpace && schema.Disk.Of(r, host).Exists(t)
 		if !slices.Contains(overdue, host) && !forSpace {
@@ -101,7 +101,7 @@ func intactHosts(c *status.Context, census pool.Census) []string {
 }
 
 // OverdueHosts returns the hosts with a verdict, also if it does not count any more.
-func OverdueHosts(t status.Tree, r symlinktree.Resource) (hosts []string) {
+func OverdueHosts(t symlinktree.Reader, r symlinktree.Resource) (hosts []string) {
 	for at := range schema.Overdue.Row.In(t.List(schema.ResourceDefaultsDir.Of(r).Path)) {
 		hosts = append(hosts, at.Key)
 	}
@@ -134,7 +134,7 @@ func standsStill(c *status.Context, replica schema.PlacedReplica, unchanged Unch
 }
 
 // syncedElsewhere returns the progress of the resyncs on host behind which that of r can wait for its turn.
-func syncedElsewhere(t status.Tree, r symlinktree.Resource, host string) (bytes int64) {
+func syncedElsewhere(t symlinktree.Reader, r symlinktree.Resource, host string) (bytes int64) {
 	if schema.Disk.Of(r, host).Exists(t) && schema.SyncLimit.Of(host).Get(t) <= 0 {
 		return 0
 	}

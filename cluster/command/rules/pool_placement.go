@@ -31,7 +31,7 @@ func Offers(c *status.Context) []pool.Offer {
 }
 
 // CheckRequest returns an error for a request that no pools could satisfy.
-func CheckRequest(t status.Tree, q pool.Request) error {
+func CheckRequest(t symlinktree.Reader, q pool.Request) error {
 	switch {
 	case q.Size <= MinDisk:
 		return refusal.Usage("%d bytes are too few for a resource: more than %d are needed", q.Size, MinDisk)
@@ -54,7 +54,7 @@ func CheckRequest(t status.Tree, q pool.Request) error {
 }
 
 // CheckKnownHost refuses a name that no node of the cluster has.
-func CheckKnownHost(t status.Tree, host string) error {
+func CheckKnownHost(t symlinktree.Reader, host string) error {
 	if hosts := symlinktree.Hosts(t); !slices.Contains(hosts, host) {
 		return refusal.NotFound.New("hosts of this cluster: "+Words(hosts), "no host %q in the cluster", host)
 	}
@@ -74,10 +74,10 @@ func ChooseReplicas(offers []pool.Offer, q pool.Request, newID func() string) (l
 }
 
 // NewPlacement returns the placement of a new resource, or refuses.
-func NewPlacement(t status.Tree, r symlinktree.Resource, q pool.Request,
+func NewPlacement(t symlinktree.Reader, r symlinktree.Resource, q pool.Request,
 	replicas []schema.PlacedReplica) (schema.Placement, error) {
 	p := schema.Placement{Size: q.Size, Block: q.Block, Creator: replicas[0].ID, Pool: q.Pool, Spread: q.Spread, Replicas: replicas}
-	p.FirstLog = FirstLog(schema.MaxNr.Of(r).Get(t))
+	p.FirstLog = firstLog(schema.MaxNr.Of(r).Get(t))
 	if p.FirstLog == 0 {
 		return p, refusal.New("use another name", "its log numbers are used up")
 	}
@@ -93,7 +93,7 @@ func CheckPlacementText(r symlinktree.Resource, p schema.Placement) error {
 }
 
 // PlacedSize returns the size of the first volume of a placed resource, also before it is created.
-func PlacedSize(t status.Tree, r symlinktree.Resource) int64 {
+func PlacedSize(t symlinktree.Reader, r symlinktree.Resource) int64 {
 	return max(schema.Layout.Of(r).Get(t).SizeOf(volume.First), schema.Placed.Of(r).Get(t).Size)
 }
 
@@ -108,7 +108,7 @@ func planReleaseDisks(r symlinktree.Resource, replica schema.PlacedReplica, key 
 }
 
 // PlanUnplace releases all replicas, applies between, and then deletes the placement, which makes the releases count.
-func PlanUnplace(t status.Tree, r symlinktree.Resource, between []change.Op) (batch []change.Op) {
+func PlanUnplace(t symlinktree.Reader, r symlinktree.Resource, between []change.Op) (batch []change.Op) {
 	link := schema.Placed.Of(r)
 	p := link.Get(t)
 	for _, replica := range p.Replicas {
@@ -124,7 +124,7 @@ func PlanUnplace(t status.Tree, r symlinktree.Resource, between []change.Op) (ba
 }
 
 // CheckDeletePlaced refuses to delete a placed resource that has more than unprotected replicas in pools.
-func CheckDeletePlaced(t status.Tree, r symlinktree.Resource) error {
+func CheckDeletePlaced(t symlinktree.Reader, r symlinktree.Resource) error {
 	p := schema.Placed.Of(r).Get(t)
 	for _, host := range status.Peers(t, string(r)) {
 		if err := CheckUnprotected(t, r, host, "delete its replica"); err != nil {
@@ -142,7 +142,7 @@ func CheckDeletePlaced(t status.Tree, r symlinktree.Resource) error {
 }
 
 // PlanLeft notes in the placement that host does not join again. Its disks stay.
-func PlanLeft(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanLeft(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	p := schema.Placed.Of(r).Get(t)
 	for i, replica := range p.Replicas {
 		if replica.Host == host && !replica.Left {
@@ -154,7 +154,7 @@ func PlanLeft(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 }
 
 // PlanForgetReleases deletes the releases for hosts that have left the cluster.
-func PlanForgetReleases(t status.Tree, r symlinktree.Resource) (batch []change.Op) {
+func PlanForgetReleases(t symlinktree.Reader, r symlinktree.Resource) (batch []change.Op) {
 	for _, order := range pool.Releases(t, r) {
 		if schema.Address.Of(order.Host).Read(t).Deleted {
 			batch = append(batch, change.Delete(schema.Release.Of(r, order.Key).Path))

@@ -18,7 +18,7 @@ import (
 // This file has the rules for the pool disks of volumes that grow, are added or are removed.
 
 // CheckNoNewVolume refuses while pool disks are requested for a volume that has not been added.
-func CheckNoNewVolume(t status.Tree, r symlinktree.Resource) error {
+func CheckNoNewVolume(t symlinktree.Reader, r symlinktree.Resource) error {
 	if order, open := pool.NewVolume(t, r); open {
 		return refusal.New(fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", r, input.ShellWord(order.Volume)),
 			"an earlier add-volume of %s has not finished", order.Volume)
@@ -27,7 +27,7 @@ func CheckNoNewVolume(t status.Tree, r symlinktree.Resource) error {
 }
 
 // CheckRoom refuses unless each replica in a pool can have a disk of size bytes for a volume.
-func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name string, size int64) error {
+func CheckRoom(t symlinktree.Reader, r symlinktree.Resource, silent []string, name string, size int64) error {
 	for _, replica := range pool.AwaitedReplicas(t, r) {
 		host := replica.Host
 		offer, offered := pool.OfferOf(t, host, replica.Pool)
@@ -52,7 +52,7 @@ func CheckRoom(t status.Tree, r symlinktree.Resource, silent []string, name stri
 }
 
 // CheckOtherDisks refuses to enlarge pool disks while a member could not follow: its disk is in no pool, or is detached.
-func CheckOtherDisks(t status.Tree, r symlinktree.Resource, v volume.Volume, size int64) error {
+func CheckOtherDisks(t symlinktree.Reader, r symlinktree.Resource, v volume.Volume, size int64) error {
 	for _, m := range pool.AwaitedMembers(t, r) {
 		if DiskSizeOf(t, r, m, v.Name) >= size {
 			continue
@@ -70,7 +70,7 @@ func CheckOtherDisks(t status.Tree, r symlinktree.Resource, v volume.Volume, siz
 }
 
 // PlanWithdrawOrder deletes the request for disks, and releases those of a volume that has not been added.
-func PlanWithdrawOrder(t status.Tree, r symlinktree.Resource) []change.Op {
+func PlanWithdrawOrder(t symlinktree.Reader, r symlinktree.Resource) []change.Op {
 	batch := DeleteAll(t, schema.DiskOrder.Of(r).Path)
 	if order, open := pool.NewVolume(t, r); open {
 		for _, replica := range pool.Replicas(t, r) {
@@ -85,7 +85,7 @@ func PlanWithdrawOrder(t status.Tree, r symlinktree.Resource) []change.Op {
 }
 
 // PlanReleaseVolume releases the pool disks of a removed volume.
-func PlanReleaseVolume(t status.Tree, r symlinktree.Resource, name string) (batch []change.Op) {
+func PlanReleaseVolume(t symlinktree.Reader, r symlinktree.Resource, name string) (batch []change.Op) {
 	for _, replica := range pool.Replicas(t, r) {
 		n, _ := pool.NameOf(schema.VolumeDisk.Of(r, replica.Host, name).Get(t).Path)
 		if n.ID == replica.ID && n.Volume == name {

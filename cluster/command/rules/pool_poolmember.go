@@ -18,7 +18,7 @@ import (
 // This file has the rules by which marsd joins and leaves a resource with pool disks.
 
 // AwaitsJoin reports whether the host of a replica still has to create or join the resource, or to finish that.
-func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) bool {
+func AwaitsJoin(t symlinktree.Reader, r symlinktree.Resource, replica schema.PlacedReplica) bool {
 	h := replica.Host
 	switch disk := schema.Disk.Of(r, h).Read(t); {
 	case pool.WasUsed(t, r, replica), membership.Deletion(t, r).State == membership.Decided:
@@ -33,7 +33,7 @@ func AwaitsJoin(t status.Tree, r symlinktree.Resource, replica schema.PlacedRepl
 
 // PlanCreatePlaced creates the resource on the first replica of a placement. It can resume after a part of its batches
 // was applied.
-func PlanCreatePlaced(t status.Tree, in CreateInput, p schema.Placement) ([][]change.Op, error) {
+func PlanCreatePlaced(t symlinktree.Reader, in CreateInput, p schema.Placement) ([][]change.Op, error) {
 	if others := PeersOf(t, string(in.Res), in.Host); len(others) > 0 {
 		return nil, refusal.Exists.New("", "a resource of that name exists on %s", Words(others))
 	}
@@ -49,7 +49,7 @@ func PlanCreatePlaced(t status.Tree, in CreateInput, p schema.Placement) ([][]ch
 }
 
 // PlanJoinPlaced joins the resource with new, zeroed disks. copies is false if they need no initial sync.
-func PlanJoinPlaced(t status.Tree, in JoinResourceInput) (batch []change.Op, copies bool, err error) {
+func PlanJoinPlaced(t symlinktree.Reader, in JoinResourceInput) (batch []change.Op, copies bool, err error) {
 	if err := CheckDiskUse(t, in.Res, in.Host, in.Disk); err != nil {
 		return nil, false, err
 	}
@@ -61,7 +61,7 @@ func PlanJoinPlaced(t status.Tree, in JoinResourceInput) (batch []change.Op, cop
 }
 
 // PlanMovedRetention gives a new replica the retention of the one that it replaces, unless its node has set one.
-func PlanMovedRetention(t status.Tree, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
+func PlanMovedRetention(t symlinktree.Reader, r symlinktree.Resource, replica schema.PlacedReplica) []change.Op {
 	link := schema.Retention.Of(r, replica.Host)
 	policy := link.Parse(replica.Retention).V
 	if policy.Keep == 0 || setting.Retention.InForce(t, r, replica.Host).Keep > 0 {
@@ -72,7 +72,7 @@ func PlanMovedRetention(t status.Tree, r symlinktree.Resource, replica schema.Pl
 
 // beginsWithZeroes reports whether host is one of the first replicas, and the primary still writes the log that began
 // on a disk of zeroes.
-func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
+func beginsWithZeroes(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	p := schema.Placed.Of(r).Get(t)
 	src, err := FindSyncSource(t, r, host)
 	if err != nil {
@@ -88,7 +88,7 @@ func beginsWithZeroes(t status.Tree, r symlinktree.Resource, host string) bool {
 
 // PlanLeaveReleased ends a membership with the released replica id. Its node has joined while the request was
 // withdrawn.
-func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) []change.Op {
+func PlanLeaveReleased(t symlinktree.Reader, r symlinktree.Resource, host, id string) []change.Op {
 	switch {
 	case !pool.Joined(t, r, schema.PlacedReplica{Host: host, ID: id}):
 		return nil
@@ -101,7 +101,7 @@ func PlanLeaveReleased(t status.Tree, r symlinktree.Resource, host, id string) [
 
 // PlanDeletion deletes a resource and releases its pool disks. The release follows the link that decides the deletion,
 // and the announcement is deleted last.
-func PlanDeletion(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []change.Op {
+func PlanDeletion(t symlinktree.Reader, r symlinktree.Resource, logs []logfile.Info) []change.Op {
 	batch := PlanDelete(t, r, logs)
 	if schema.Placed.Of(r).Exists(t) {
 		rest := slices.IndexFunc(batch, func(o change.Op) bool { return o.Kind == change.KindDelete })
@@ -112,7 +112,7 @@ func PlanDeletion(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []
 
 // PlanDeletedLogs deletes the logs of a deleted resource. Those of a new resource of that name have higher numbers. A
 // highest number that is newer than the deletion can belong to such a resource, whose other links arrive later.
-func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info) (batch []change.Op) {
+func PlanDeletedLogs(t symlinktree.Reader, r symlinktree.Resource, logs []logfile.Info) (batch []change.Op) {
 	below := int64(schema.Placed.Of(r).Get(t).FirstLog)
 	size, highest := schema.Size.Of(r).Read(t), schema.MaxNr.Of(r).Read(t)
 	deleted := max(size.Stamp, schema.Deleted.Of(r).Read(t).Stamp)
@@ -129,7 +129,7 @@ func PlanDeletedLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info)
 
 // PlanForgetSettings removes the local settings of a former member, so that a later replica does not inherit them. A
 // diskless client keeps attach-fuse, because its device is still in use.
-func PlanForgetSettings(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
+func PlanForgetSettings(t symlinktree.Reader, r symlinktree.Resource, host string) (batch []change.Op) {
 	paths := []string{schema.Retention.Of(r, host).Path}
 	if !remote.IsDisklessClient(t, r, host) {
 		paths = append(paths, schema.AttachFuse.Of(r, host).Path)

@@ -8,14 +8,13 @@ import (
 	"mars/cluster/command/change"
 	"mars/cluster/model/pool"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
 )
 
 // CheckSameRequest refuses to create a resource whose name is in use, unless it is placed as q asks.
-func CheckSameRequest(t status.Tree, r symlinktree.Resource, q pool.Request) error {
+func CheckSameRequest(t symlinktree.Reader, r symlinktree.Resource, q pool.Request) error {
 	p, placed := schema.Placed.Of(r).Lookup(t)
 	if !placed {
 		if schema.Size.Of(r).Exists(t) || len(symlinktree.Members(t, r)) > 0 {
@@ -34,7 +33,7 @@ func CheckSameRequest(t status.Tree, r symlinktree.Resource, q pool.Request) err
 }
 
 // differences returns how a resource differs from the request, and a hint that resolves each difference.
-func differences(t status.Tree, r symlinktree.Resource, p schema.Placement, q pool.Request) (texts, hints []string) {
+func differences(t symlinktree.Reader, r symlinktree.Resource, p schema.Placement, q pool.Request) (texts, hints []string) {
 	add := func(hint, format string, args ...any) {
 		texts, hints = append(texts, fmt.Sprintf(format, args...)), append(hints, hint)
 	}
@@ -69,7 +68,7 @@ func differences(t status.Tree, r symlinktree.Resource, p schema.Placement, q po
 }
 
 // PlanRepeatedRequest stores what a request for an existing resource can reach without a change of its disks.
-func PlanRepeatedRequest(t status.Tree, r symlinktree.Resource, q pool.Request) []change.Op {
+func PlanRepeatedRequest(t symlinktree.Reader, r symlinktree.Resource, q pool.Request) []change.Op {
 	policy := pool.PolicyOf(t, r)
 	if q.ReplaceAfter == 0 || q.ReplaceAfter == policy.ReplaceAfter {
 		return nil

@@ -53,7 +53,7 @@ func CheckResync(c *status.Context) error {
 
 // withoutAway returns the tree without the other members that are away or for which no logs are kept, because they may
 // never rejoin.
-func withoutAway(c *status.Context, census pool.Census) status.Tree {
+func withoutAway(c *status.Context, census pool.Census) symlinktree.Reader {
 	t := c.Tree
 	r := c.Resource()
 	lost := pool.Hosts(census.In(pool.Failed))

@@ -70,12 +70,12 @@ func inherit(c status.Context, from, to string, fateOf func(*setting.Row) settin
 }
 
 // takesRole reports whether the new replica is the primary when the old one has left.
-func takesRole(t status.Tree, r symlinktree.Resource, from, to string) bool {
+func takesRole(t symlinktree.Reader, r symlinktree.Resource, from, to string) bool {
 	primary := schema.Primary.Of(r).Get(t)
 	return primary == from || primary == to
 }
 
-func replicaValues(t status.Tree, r symlinktree.Resource, host string) []setting.Value {
+func replicaValues(t symlinktree.Reader, r symlinktree.Resource, host string) []setting.Value {
 	return slices.DeleteFunc(setting.ResourceValues(t, r), func(v setting.Value) bool { return v.At.Host != host || v.IsDefault() })
 }
 
@@ -89,7 +89,7 @@ func copyTo(v setting.Value, host string) change.Op {
 }
 
 // planUnmovedSettings undoes PlanMovedSettings.
-func planUnmovedSettings(t status.Tree, r symlinktree.Resource, from, to string) (batch []change.Op) {
+func planUnmovedSettings(t symlinktree.Reader, r symlinktree.Resource, from, to string) (batch []change.Op) {
 	for _, v := range replicaValues(t, r, from) {
 		op := copyTo(v, to)
 		if own, exists := t.Get(op.Path); exists && own == op.Value && v.Row.Fates.Move.Copies() {

@@ -16,15 +16,15 @@ import (
 )
 
 // joinCommand returns the command that makes the disk of an unconfirmed secondary a replica again.
-func joinCommand(t status.Tree, r symlinktree.Resource, host string) string {
+func joinCommand(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	return fmt.Sprintf("marsadm join-resource %s %s", r, DiskWords(t, r, host))
 }
 
-// CheckConfirmed refuses to use the disk of an unconfirmed member.
+// checkConfirmed refuses to use the disk of an unconfirmed member.
 //
 // A member is unconfirmed after its machine was installed again, so that the disk may be empty, or restored, so that it
 // may be old. The disk is not used until an operator says what it holds.
-func CheckConfirmed(t status.Tree, r symlinktree.Resource, host string) error {
+func checkConfirmed(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if !status.Unconfirmed(t, string(r), host) {
 		return nil
 	}
@@ -36,7 +36,7 @@ func CheckConfirmed(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 // Serves reports whether host is the designated and the actual primary.
-func Serves(t status.Tree, r symlinktree.Resource, host string) bool {
+func Serves(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return schema.IsPrimary.Of(r, host).Get(t) && schema.Primary.Of(r).Get(t) == host
 }
 
@@ -47,7 +47,7 @@ func ForceHint(r symlinktree.Resource) string {
 
 // OldPrimary returns the last primary: the designated one, else the one in the link last-primary, else the writer of
 // the newest log if there is only one.
-func OldPrimary(t status.Tree, r symlinktree.Resource) string {
+func OldPrimary(t symlinktree.Reader, r symlinktree.Resource) string {
 	// A value that names no member will be overwritten.
 	if p := schema.Primary.Of(r).Get(t); p != "" && p != symlinktree.NoHost && status.IsMember(t, string(r), p) {
 		return p
@@ -76,7 +76,7 @@ func OldPrimary(t status.Tree, r symlinktree.Resource) string {
 
 // NoPrimaryHint returns the advice for a resource without a primary. The last primary can be promoted again, except in
 // a split brain.
-func NoPrimaryHint(t status.Tree, r symlinktree.Resource) string {
+func NoPrimaryHint(t symlinktree.Reader, r symlinktree.Resource) string {
 	if last := OldPrimary(t, r); last != "" && !status.DetectSplit(t, string(r)).Found {
 		return fmt.Sprintf("on %s: marsadm primary %s", last, r)
 	}
@@ -84,42 +84,42 @@ func NoPrimaryHint(t status.Tree, r symlinktree.Resource) string {
 }
 
 // CheckSynced refuses to make an inconsistent disk primary. --force does not override this.
-func CheckSynced(t status.Tree, r symlinktree.Resource, host string) error {
-	if err := CheckConfirmed(t, r, host); err != nil {
+func CheckSynced(t symlinktree.Reader, r symlinktree.Resource, host string) error {
+	if err := checkConfirmed(t, r, host); err != nil {
 		return err
 	}
 	if err := status.Unsynced(t, r, host); err != nil {
 		return refusal.New(fmt.Sprintf("wait until it is: marsadm view %s; no --force overrides this", r), "%v", err)
 	}
 	if lacks := diskstate.Lacks(t, r, host); len(lacks) > 0 { // its replay has not reached their addition
-		return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks the volume %s", host, DeviceNames(r, lacks))
+		return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks the volume %s", host, deviceNames(r, lacks))
 	}
 	return nil
 }
 
 // DiskFails reports whether a disk of host gives errors, or cannot be opened.
-func DiskFails(t status.Tree, r symlinktree.Resource, host string) bool {
+func DiskFails(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return member.Read(t, r, host).HasAny(member.DiskFails, member.DiskError, member.CannotOpen)
 }
 
-// SilentBeside reports whether the marsd of node has stopped, or has sent no heartbeat during the last ten heartbeats
+// silentBeside reports whether the marsd of node has stopped, or has sent no heartbeat during the last ten heartbeats
 // of the node witness.
-func SilentBeside(t status.Tree, node, witness string) bool {
+func silentBeside(t symlinktree.Reader, node, witness string) bool {
 	return schema.Alive.Of(node).Is(t, false) || time.Duration(schema.Time.Of(witness).Get(t)-schema.Time.Of(node).Get(t)) > 2*status.FreshAge
 }
 
 // handoverSplit returns the split brain that forbids a handover. The branch of an unreachable third member does not: it
 // cannot be resolved now, and the handover only continues the branch that the old primary has written.
-func handoverSplit(t status.Tree, r symlinktree.Resource, old, host string) status.Split {
+func handoverSplit(t symlinktree.Reader, r symlinktree.Resource, old, host string) status.Split {
 	s := status.DetectSplit(t, string(r))
 	if !s.Found || old == "" || schema.Replay.Of(r, old).Get(t).Origin != old {
 		return s
 	}
-	return splitWithout(t, r, func(m string) bool { return m != old && m != host && SilentBeside(t, m, host) })
+	return splitWithout(t, r, func(m string) bool { return m != old && m != host && silentBeside(t, m, host) })
 }
 
-// CheckNotOutdated refuses a handover to a member that cannot get the logs of the primary any more.
-func CheckNotOutdated(t status.Tree, r symlinktree.Resource, host string) error {
+// checkNotOutdated refuses a handover to a member that cannot get the logs of the primary any more.
+func checkNotOutdated(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if !pool.Outdated(t, r, host) {
 		return nil
 	}
@@ -129,13 +129,13 @@ func CheckNotOutdated(t status.Tree, r symlinktree.Resource, host string) error 
 
 // CheckPositions returns nothing if a handover from old to host loses no write: both are at the same position of the same history.
 // missing is what the wait still needs; err is a reason that does not go away by waiting.
-func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (missing string, err error) {
+func CheckPositions(t symlinktree.Reader, r symlinktree.Resource, old, host string) (missing string, err error) {
 	if schema.HasEmergency.Of(r, host).Get(t) {
 		return "", refusal.New("free space there, and wait until that is over", "the space for logs on %s is used up", host)
 	}
 	if s := handoverSplit(t, r, old, host); s.Found {
 		byHand := fmt.Sprintf("decide for one side: marsadm primary --force %s there, marsadm invalidate %s on the others", r, r)
-		return "", refusal.WouldLoseData.New(SplitHint(t, r, byHand, s.Host1, s.Host2),
+		return "", refusal.WouldLoseData.New(splitHint(t, r, byHand, s.Host1, s.Host2),
 			"split brain between %s and %s: %s", s.Host1, s.Host2, s.Reason)
 	}
 	if w := status.BehindHole(t, string(r), host); w != "" {
@@ -143,10 +143,10 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 			"to go on with the old version: marsadm pause-fetch %s; marsadm primary --force %s", w, r, r, r),
 			"the disk of %s is older than what %s has written without a log (emergency mode)", host, w)
 	}
-	if err := CheckNotOutdated(t, r, host); err != nil {
+	if err := checkNotOutdated(t, r, host); err != nil {
 		return "", err
 	}
-	members := ReplayMembers(t, r)
+	members := replayMembers(t, r)
 	if len(members) < 2 || old == host {
 		return "", nil
 	}
@@ -199,7 +199,7 @@ func CheckPositions(t status.Tree, r symlinktree.Resource, old, host string) (mi
 
 // handoverPosition returns the replay link that the new primary needs for a handover: that of the old one. If the disk of the old primary
 // is missing, fails or hangs, its replay link stays behind, and the end of its log counts instead.
-func handoverPosition(t status.Tree, r symlinktree.Resource, old string, end logfile.Position) string {
+func handoverPosition(t symlinktree.Reader, r symlinktree.Resource, old string, end logfile.Position) string {
 	at := schema.Replay.Of(r, old).Read(t)
 	if at.State == schema.Present && member.Read(t, r, old).HasAny(member.CannotOpen, member.DiskFails) {
 		return symlinktree.Replay{Seq: end.Log.Seq, Origin: end.Log.Host, Min: end.Offset}.String()

@@ -10,18 +10,18 @@ import (
 
 // OpenSplit returns a split brain that is not decided yet. It ignores the members that rejoin by themselves, because an
 // automatic failover has already decided against their branch.
-func OpenSplit(t status.Tree, r symlinktree.Resource) status.Split {
+func OpenSplit(t symlinktree.Reader, r symlinktree.Resource) status.Split {
 	if split := status.DetectSplit(t, string(r)); !split.Found {
 		return split
 	}
 	return splitWithout(t, r, func(m string) bool { return loss.RejoinExpected(t, r, m) })
 }
 
-// SplitHint returns the advice for a refusal because of a split brain between some hosts. That is byHand, unless one of
+// splitHint returns the advice for a refusal because of a split brain between some hosts. That is byHand, unless one of
 // them rejoins by itself, for which the primary has to run.
-func SplitHint(t status.Tree, r symlinktree.Resource, byHand string, hosts ...string) string {
+func splitHint(t symlinktree.Reader, r symlinktree.Resource, byHand string, hosts ...string) string {
 	for _, host := range hosts {
-		if loss.RejoinExpected(t, r, host) && !SilentBeside(t, OldPrimary(t, r), host) {
+		if loss.RejoinExpected(t, r, host) && !silentBeside(t, OldPrimary(t, r), host) {
 			return fmt.Sprintf("wait until %s has rejoined, which its marsd does by itself: marsadm view --watch %s", host, r)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -12,7 +11,7 @@ import (
 // checkGuests refuses a migration if a virtual machine (guest) other than its owner uses the resource on the source.
 // All volumes of a resource share one right to write, so one of the two guests could not write. The guest of the target
 // stands in for a missing owner.
-func checkGuests(t status.Tree, r symlinktree.Resource, source, target, owner string) error {
+func checkGuests(t symlinktree.Reader, r symlinktree.Resource, source, target, owner string) error {
 	if incoming := schema.Guests.Of(r, target).Get(t).Names; owner == "" && len(incoming) == 1 {
 		owner = incoming[0]
 	}
@@ -27,7 +26,7 @@ func checkGuests(t status.Tree, r symlinktree.Resource, source, target, owner st
 }
 
 // CheckResume refuses if the content is known to have changed since the last guest has stopped on host.
-func CheckResume(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckResume(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	ended := schema.Guests.Of(r, host).Get(t).Changed
 	if ended == 0 { // a hook of an earlier release has saved the memory
 		return nil

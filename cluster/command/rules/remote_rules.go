@@ -11,13 +11,12 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/remote"
 	"mars/cluster/model/trust"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-// This part of the package checks the commands for remote attachments, so that no two nodes write to a device in conflict.
-// Package rolerules checks each handover.
+// The code in remote*.go checks the commands for remote attachments, so that no two nodes write to a device in
+// conflict. role*.go checks each handover.
 
 // Bounds of the pause of a live handover.
 const (
@@ -30,11 +29,11 @@ const (
 const ReturnAfter = 20 * time.Second
 
 // CheckOpen refuses a new attachment on host. A successor is allowed beside one other user, and a reader beside any.
-func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.Attachment) error {
+func CheckOpen(t symlinktree.Reader, r symlinktree.Resource, host string, order schema.Attachment) error {
 	if trust.StandingOf(t, host) != trust.Member {
 		return refusal.New("open it on another node", "%s is no full member of the cluster", host)
 	}
-	primary, err := CheckForwarding(t, r)
+	primary, err := checkForwarding(t, r)
 	if err != nil {
 		return err
 	}
@@ -69,11 +68,11 @@ func CheckOpen(t status.Tree, r symlinktree.Resource, host string, order schema.
 			return err
 		}
 	}
-	return CheckRunning(t, r, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind != exclusion.Rewind })
+	return checkRunning(t, r, exclusion.Handover, func(op exclusion.Operation) bool { return op.Kind != exclusion.Rewind })
 }
 
 // CheckSource refuses a migration from a mounted file system, which would lose its writes.
-func CheckSource(t status.Tree, r symlinktree.Resource, source string) error {
+func CheckSource(t symlinktree.Reader, r symlinktree.Resource, source string) error {
 	o, _ := remote.AttachmentOn(t, r, source)
 	if users := cmp.Or(o.State.Users, schema.DeviceUsers.Of(r, source).Get(t)); schema.HasFileSystem(users) {
 		return refusal.InUse.New(fmt.Sprintf("umount it there, then marsadm open-device %s; to move only the primary role: marsadm primary %[1]s --live", r),
@@ -84,7 +83,7 @@ func CheckSource(t status.Tree, r symlinktree.Resource, source string) error {
 
 // IsFollowed reports whether the primary role follows a remote attachment that writes. The role does not return to
 // clients that a live handover has left behind, nor to a replica that is being moved away.
-func IsFollowed(t status.Tree, r symlinktree.Resource, o remote.Attachment) bool {
+func IsFollowed(t symlinktree.Reader, r symlinktree.Resource, o remote.Attachment) bool {
 	_, leaves := schema.Placed.Of(r).Get(t).Replacing(o.Host)
 	return schema.Follow.Of(r).Get(t) && !leaves && !o.Auto && !o.Closing && schema.Disk.Of(r, o.Host).Exists(t)
 }

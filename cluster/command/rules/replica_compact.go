@@ -6,7 +6,6 @@ import (
 
 	"mars/cluster/command/change"
 	"mars/cluster/model/history"
-	"mars/cluster/status"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -31,7 +30,7 @@ type CompactInput struct {
 
 // PlanCompaction compacts the links of deleted logs while no logs are kept for a member. It first publishes the lineage
 // link that spans a run. A later call deletes the links in the run, so that no node sees a broken history.
-func PlanCompaction(t status.Tree, in CompactInput) []change.Op {
+func PlanCompaction(t symlinktree.Reader, in CompactInput) []change.Op {
 	members := symlinktree.Members(t, in.Res)
 	isGivenUp := func(m string) bool { return schema.GivenUp(t, in.Res, m) }
 	if !slices.ContainsFunc(members, isGivenUp) {
@@ -49,7 +48,7 @@ func PlanCompaction(t status.Tree, in CompactInput) []change.Op {
 // compaction has what one plan knows.
 type compaction struct {
 	CompactInput
-	tree    status.Tree
+	tree    symlinktree.Reader
 	history *history.History
 	pinned  []seqRange // the logs whose links stay as they are
 }

@@ -12,7 +12,7 @@ import (
 
 // PlanAutoclean deletes links older than limit that belong to hosts outside the cluster. Hosts that did not leave
 // cleanly leave such links behind.
-func PlanAutoclean(t status.Tree, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
+func PlanAutoclean(t symlinktree.Reader, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
 	known := make(map[string]bool)
 	for _, h := range status.Hosts(t) {
 		known[h] = true
@@ -29,7 +29,7 @@ func PlanAutoclean(t status.Tree, r symlinktree.Resource, limit symlinktree.Stam
 }
 
 // Purgeable adds the resources without members, of which only tombstones are left, unless cron was called for one resource (only).
-func Purgeable(t status.Tree, list []string, only bool) []string {
+func Purgeable(t symlinktree.Reader, list []string, only bool) []string {
 	if only {
 		return list
 	}
@@ -44,7 +44,7 @@ func Purgeable(t status.Tree, list []string, only bool) []string {
 
 // PlanLeftoverLogs deletes the logs of a deleted resource on this node. delete-resource could list only those on the host where it ran.
 // An empty log newer than limit may belong to a new resource of the same name.
-func PlanLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info, limit time.Time) []change.Op {
+func PlanLeftoverLogs(t symlinktree.Reader, r symlinktree.Resource, logs []logfile.Info, limit time.Time) []change.Op {
 	if !schema.Size.Of(r).Read(t).Deleted || len(status.Peers(t, string(r))) > 0 {
 		return nil
 	}
@@ -58,7 +58,7 @@ func PlanLeftoverLogs(t status.Tree, r symlinktree.Resource, logs []logfile.Info
 }
 
 // GlobalDirs returns the directories outside of resources.
-func GlobalDirs(t status.Tree) []string {
+func GlobalDirs(t symlinktree.Reader) []string {
 	dirs := []string{""}
 	for _, d := range t.Dirs("") {
 		if !schema.ResourceDir.Row.Matches(d) {
@@ -72,7 +72,7 @@ func GlobalDirs(t status.Tree) []string {
 // has reported that it has received the links of all others, so all know of the deletion. The
 // original ignores hosts after a week, and they can restore what was deleted. Here a host that is gone for good has to be taken out
 // (leave-cluster --host).
-func TombstoneLimit(t status.Tree, node string, now symlinktree.Stamp, window time.Duration, force bool) symlinktree.Stamp {
+func TombstoneLimit(t symlinktree.Reader, node string, now symlinktree.Stamp, window time.Duration, force bool) symlinktree.Stamp {
 	limit := now
 	if !force {
 		for _, h := range PeersOf(t, "", node) {
@@ -96,7 +96,7 @@ func tombstones(snap *symlinktree.Snapshot, dirs []string, limit, ipLimit symlin
 }
 
 // PlanClearDeletion deletes the link that tells all members to delete the resource, once all hosts have received it.
-func PlanClearDeletion(t status.Tree, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
+func PlanClearDeletion(t symlinktree.Reader, r symlinktree.Resource, limit symlinktree.Stamp) []change.Op {
 	if e, ok := t.Entry(schema.Deleted.Of(r).Path); ok && !e.IsDeleted() && e.Stamp < limit {
 		return []change.Op{change.Delete(e.Path)}
 	}

@@ -11,12 +11,13 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/logfile"
 	"mars/symlinktree"
 )
 
 // CheckDelete refuses to delete a resource with members, unless forced. An unfinished creation has none.
-func CheckDelete(t status.Tree, r symlinktree.Resource, force bool) error {
+func CheckDelete(t symlinktree.Reader, r symlinktree.Resource, force bool) error {
 	peers := slices.DeleteFunc(status.Peers(t, string(r)), func(m string) bool { return isCreating(t, r, m) })
 	if len(peers) > 0 && !force {
 		return refusal.InUse.New(fmt.Sprintf("marsadm leave-resource %s on each of them (deactivate guests), or --force",
@@ -26,7 +27,7 @@ func CheckDelete(t status.Tree, r symlinktree.Resource, force bool) error {
 }
 
 // DeletionLoss describes the members of a resource that is deleted although it has some.
-func DeletionLoss(t status.Tree, r symlinktree.Resource) string {
+func DeletionLoss(t symlinktree.Reader, r symlinktree.Resource) string {
 	var members []string
 	for _, m := range symlinktree.Members(t, r) {
 		text := m + ": disk " + DiskWords(t, r, m)
@@ -37,11 +38,11 @@ func DeletionLoss(t status.Tree, r symlinktree.Resource) string {
 	}
 	bytes := DataSize(t, r)
 	return fmt.Sprintf("%s with %d bytes (%s) is taken from its members; their disks stay as they are. %s",
-		r, bytes, status.HumanNumber(float64(bytes)), strings.Join(members, "; "))
+		r, bytes, wording.HumanNumber(float64(bytes)), strings.Join(members, "; "))
 }
 
 // CheckDeviceClosed refuses to delete a resource while its device is open. explicit is set by --force --force and overrides that.
-func CheckDeviceClosed(t status.Tree, r symlinktree.Resource, explicit bool) error {
+func CheckDeviceClosed(t symlinktree.Reader, r symlinktree.Resource, explicit bool) error {
 	for _, m := range symlinktree.Members(t, r) {
 		if n := schema.OpenCount.Of(r, m).Get(t); n > 0 && !explicit {
 			return refusal.InUse.New(
@@ -69,7 +70,7 @@ func UnwrittenLoss(c *status.Context, host string) string {
 		return fmt.Sprintf("the disk of %s can lack the last writes, because %[1]s has not confirmed their writeback. "+
 			"They are lost with the log, unless its marsd has the disk open and completes that", host)
 	case rest > 0:
-		return fmt.Sprintf("the disk of %s lacks the writes in the last %s of the log", host, status.SizeText(rest))
+		return fmt.Sprintf("the disk of %s lacks the writes in the last %s of the log", host, wording.SizeText(rest))
 	case slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool { return m != host && history.Read(t, r).HasUnlogged(m, host) }):
 		return fmt.Sprintf("the disk of %s lacks the writes since emergency mode", host)
 	}
@@ -79,7 +80,7 @@ func UnwrittenLoss(c *status.Context, host string) string {
 // PlanDelete deletes all links and logs of the resource except maxnr, which keeps the log numbers of a new resource of this name apart
 // from the old ones. The link that decides the deletion is the first change. The memberships follow, because a host that is no member
 // does not write its status again.
-func PlanDelete(t status.Tree, r symlinktree.Resource, logs []logfile.Info) []change.Op {
+func PlanDelete(t symlinktree.Reader, r symlinktree.Resource, logs []logfile.Info) []change.Op {
 	var first, batch []change.Op
 	id := schema.ResourceID.Of(r)
 	deleted := schema.Deleted.Of(r)

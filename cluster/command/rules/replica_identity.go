@@ -6,7 +6,6 @@ import (
 	"mars/cluster/command/change"
 	"mars/cluster/model/history"
 	"mars/cluster/model/membership"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -14,7 +13,7 @@ import (
 
 // newResourceID returns the ID for a resource that is created now. It is higher than those before, whatever the clock
 // says. A resource that has members, or whose creation is repeated, keeps its ID.
-func newResourceID(t status.Tree, r symlinktree.Resource, now symlinktree.Stamp) int64 {
+func newResourceID(t symlinktree.Reader, r symlinktree.Resource, now symlinktree.Stamp) int64 {
 	id, deleted := schema.ResourceID.Of(r).Get(t), schema.Deleted.Of(r).Get(t)
 	if len(symlinktree.Members(t, r)) > 0 && (id == 0 || id > deleted) {
 		return id
@@ -24,7 +23,7 @@ func newResourceID(t status.Tree, r symlinktree.Resource, now symlinktree.Stamp)
 
 // identify adds the ID and the arguments to a membership that begins now. A member that replaces its disk, or repeats its
 // command, keeps its ID.
-func identify(t status.Tree, r symlinktree.Resource, host string, m schema.Member, disk Disk, now symlinktree.Stamp) schema.Member {
+func identify(t symlinktree.Reader, r symlinktree.Resource, host string, m schema.Member, disk Disk, now symlinktree.Stamp) schema.Member {
 	link := schema.MemberID.Of(r, host)
 	m.ID = link.Get(t).ID
 	if !schema.Disk.Of(r, host).Exists(t) {
@@ -55,12 +54,12 @@ func diskArgs(r symlinktree.Resource, disk Disk) []string {
 }
 
 // PlanOpen is the last step of creating or joining a resource: host opens its disk.
-func PlanOpen(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanOpen(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	return append([]change.Op{change.Set(schema.Attach.Of(r, host).To(true))}, PlanFinish(t, r, host)...)
 }
 
 // PlanFinish completes the creation or the join, and leaves the switches as they are.
-func PlanFinish(t status.Tree, r symlinktree.Resource, host string) (batch []change.Op) {
+func PlanFinish(t symlinktree.Reader, r symlinktree.Resource, host string) (batch []change.Op) {
 	if m, unfinished := membership.Beginning(t, r, host); unfinished {
 		batch = append(batch, change.Set(schema.MemberID.Of(r, host).To(m.Finished())))
 	}
@@ -69,20 +68,20 @@ func PlanFinish(t status.Tree, r symlinktree.Resource, host string) (batch []cha
 
 // MustStartOver reports whether an interrupted command has left the membership of host without some of its links. marsd
 // has not used the disk then, because the position and the switch attach come last.
-func MustStartOver(t status.Tree, r symlinktree.Resource, host, command string) bool {
+func MustStartOver(t symlinktree.Reader, r symlinktree.Resource, host, command string) bool {
 	m, unfinished := membership.Beginning(t, r, host)
 	replay := schema.Replay.Of(r, host).Read(t)
 	complete := replay.State == schema.Present && replay.Stamp > schema.MemberID.Of(r, host).Read(t).Stamp && schema.Attach.Of(r, host).Get(t)
 	return unfinished && m.Command == command && !complete
 }
 
-func isCreating(t status.Tree, r symlinktree.Resource, host string) bool {
+func isCreating(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return MustStartOver(t, r, host, schema.CreateCommand)
 }
 
 // highestLog returns the highest log number that the resource is known to have used. The link maxnr can be lower: a
 // primary of an earlier resource of that name sets it until it learns of the deletion.
-func highestLog(t status.Tree, r symlinktree.Resource, logs []logfile.Info) int64 {
+func highestLog(t symlinktree.Reader, r symlinktree.Resource, logs []logfile.Info) int64 {
 	highest := history.Read(t, r).Highest("")
 	for _, l := range logs {
 		highest = max(highest, l.Name.Seq)
@@ -96,7 +95,7 @@ func highestLog(t status.Tree, r symlinktree.Resource, logs []logfile.Info) int6
 // AsDecided returns the changes of a batch that an interrupted leave or deletion has not made yet. They get the stamp
 // of the decision, so they lose against all links of a later resource or membership, also against those that are not
 // known here.
-func AsDecided(t status.Tree, batch []change.Op, decided symlinktree.Stamp) (rest []change.Op) {
+func AsDecided(t symlinktree.Reader, batch []change.Op, decided symlinktree.Stamp) (rest []change.Op) {
 	for _, o := range batch {
 		switch e, _ := t.Entry(o.Path); {
 		case e.Stamp >= decided:

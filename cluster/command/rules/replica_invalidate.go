@@ -13,11 +13,11 @@ import (
 )
 
 // CheckInvalidate refuses to invalidate a replica that cannot be copied again.
-func CheckInvalidate(t status.Tree, r symlinktree.Resource, host string, force bool) error {
+func CheckInvalidate(t symlinktree.Reader, r symlinktree.Resource, host string, force bool) error {
 	if !schema.Disk.Of(r, host).Exists(t) {
 		return refusal.NotFound.New(fmt.Sprintf("marsadm join-resource %s DISK", r), "%s does not store it", host)
 	}
-	if err := CheckConfirmed(t, r, host); err != nil {
+	if err := checkConfirmed(t, r, host); err != nil {
 		return err
 	}
 	if err := CheckNotPrimary(t, r, host, force); err != nil {
@@ -29,7 +29,7 @@ func CheckInvalidate(t status.Tree, r symlinktree.Resource, host string, force b
 
 // PlanDiscardReplica marks nothing of the disk as synced, and deletes the position of host and its version links from the log of the
 // source on.
-func PlanDiscardReplica(t status.Tree, r symlinktree.Resource, host string, src SyncSource) []change.Op {
+func PlanDiscardReplica(t symlinktree.Reader, r symlinktree.Resource, host string, src SyncSource) []change.Op {
 	batch := []change.Op{change.Set(schema.SyncStatus.Of(r, host).To(0))}
 	for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 		if at.Host == host && at.Seq >= src.Replay.Seq {
@@ -44,7 +44,7 @@ func PlanDiscardReplica(t status.Tree, r symlinktree.Resource, host string, src 
 var CloseOrder = []schema.Flag{schema.Attach, schema.AllowSync, schema.Connect, schema.AllowReplay}
 
 // PlanRestoreSwitches returns the operations that restore the present switches of a host.
-func PlanRestoreSwitches(t status.Tree, r symlinktree.Resource, host string) (back []change.Op) {
+func PlanRestoreSwitches(t symlinktree.Reader, r symlinktree.Resource, host string) (back []change.Op) {
 	for _, sw := range CloseOrder {
 		if link := sw.Of(r, host); link.Exists(t) {
 			back = append(back, change.Set(link.Path, link.Text(t)))
@@ -55,9 +55,9 @@ func PlanRestoreSwitches(t status.Tree, r symlinktree.Resource, host string) (ba
 
 // repairedByInvalidate has the conditions whose action is invalidate.
 var repairedByInvalidate = []string{
-	"before-gap", "copy-outdated", "copy-sync-refused", "created-twice", "disk-edited", "disk-exchanged", "kept-state-failed",
-	"log-damaged", "log-missing", "log-refused", "replay-damaged", "replica-before-gap", "shorter-by-sync", "split-brain",
-	"volumes-differ",
+	status.CondBeforeGap.Name, status.CondCopyOutdated.Name, status.CondCopySyncRefused.Name, status.CondCreatedTwice.Name, status.CondDiskEdited.Name, status.CondDiskExchanged.Name, status.CondKeptStateFailed.Name,
+	status.CondLogDamaged.Name, status.CondLogMissing.Name, status.CondLogRefused.Name, status.CondReplayDamaged.Name, status.CondReplicaBeforeGap.Name, status.CondShorterBySync.Name, status.CondSplitBrain.Name,
+	status.CondVolumesDiffer.Name,
 }
 
 // IsHealthySecondary reports whether the host is a secondary without a known fault that invalidate would repair.

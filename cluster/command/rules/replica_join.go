@@ -25,7 +25,7 @@ type SyncSource struct {
 }
 
 // FindSyncSource returns the designated primary and its position, or refuses if no disk can be copied from it.
-func FindSyncSource(t status.Tree, r symlinktree.Resource, host string) (SyncSource, error) {
+func FindSyncSource(t symlinktree.Reader, r symlinktree.Resource, host string) (SyncSource, error) {
 	p := schema.Primary.Of(r).Get(t)
 	hint := fmt.Sprintf("make a member that has the right data primary: marsadm primary %s", r)
 	switch {
@@ -53,7 +53,7 @@ func FindSyncSource(t status.Tree, r symlinktree.Resource, host string) (SyncSou
 
 // PlanStartOver returns the links with which a replica begins at the start of the log in which the primary is, with nothing synced. The
 // log is that of the replay link of the primary: while the primary recovers, it can be one of another host.
-func PlanStartOver(t status.Tree, r symlinktree.Resource, host string, src SyncSource) ([]change.Op, error) {
+func PlanStartOver(t symlinktree.Reader, r symlinktree.Resource, host string, src SyncSource) ([]change.Op, error) {
 	log := src.Replay.Log()
 	batch := []change.Op{change.Set(schema.Replay.Of(r, host).To(symlinktree.Replay{Seq: log.Seq, Origin: log.Host}))}
 	links := history.Read(t, r).Foot(src.Host, log)
@@ -80,7 +80,7 @@ type JoinResourceInput struct {
 }
 
 // CheckJoin refuses a join that cannot work. It runs twice: with the links that are known here, and after the latest ones have arrived.
-func CheckJoin(t status.Tree, in JoinResourceInput) error {
+func CheckJoin(t symlinktree.Reader, in JoinResourceInput) error {
 	r, h := in.Res, in.Host
 	unfinished := MustStartOver(t, r, h, schema.JoinCommand)
 	repeated := unfinished && schema.Disk.Of(r, h).Is(t, in.Path)
@@ -122,7 +122,7 @@ func CheckJoin(t status.Tree, in JoinResourceInput) error {
 }
 
 // PlanBeginJoin sets the first link of a join.
-func PlanBeginJoin(t status.Tree, in JoinResourceInput) change.Op {
+func PlanBeginJoin(t symlinktree.Reader, in JoinResourceInput) change.Op {
 	m := schema.Member{Resource: schema.ResourceID.Of(in.Res).Get(t), Command: schema.JoinCommand}
 	return change.Set(schema.MemberID.Of(in.Res, in.Host).To(identify(t, in.Res, in.Host, m, in.Disk, in.Now)))
 }
@@ -137,7 +137,7 @@ func PlanActivate(in JoinResourceInput) []change.Op {
 }
 
 // PlanJoin makes the disk a replica with nothing synced.
-func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
+func PlanJoin(t symlinktree.Reader, in JoinResourceInput) ([]change.Op, error) {
 	r, h := in.Res, in.Host
 	src, err := FindSyncSource(t, r, h)
 	if err != nil {
@@ -163,7 +163,7 @@ func PlanJoin(t status.Tree, in JoinResourceInput) ([]change.Op, error) {
 }
 
 // FirstLogDeleted reports whether the log with which the new replica of host begins has been deleted.
-func FirstLogDeleted(t status.Tree, r symlinktree.Resource, host string) bool {
+func FirstLogDeleted(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	rep, ok := schema.Replay.Of(r, host).Lookup(t)
 	if !ok || !schema.Log.Of(r, rep.Seq, rep.Origin).Read(t).Deleted {
 		return false
@@ -174,7 +174,7 @@ func FirstLogDeleted(t status.Tree, r symlinktree.Resource, host string) bool {
 }
 
 // checkJoinVolumes refuses a join unless it names a large enough disk for each further volume, and for no other.
-func checkJoinVolumes(t status.Tree, in JoinResourceInput) error {
+func checkJoinVolumes(t symlinktree.Reader, in JoinResourceInput) error {
 	r, l := in.Res, schema.Layout.Of(in.Res).Get(t)
 	missing := VolumeNames(l.Volumes())
 	hint := "marsadm join-resource " + string(r) + " DISK " + strings.Join(missing, "=DISK ") + "=DISK"
@@ -194,13 +194,13 @@ func checkJoinVolumes(t status.Tree, in JoinResourceInput) error {
 	case len(missing) > 0:
 		return refusal.New(hint, "no disk is named for its volume %s", strings.Join(missing, ", "))
 	case !l.IsPlain():
-		return CheckKnowVolumes(t, in.Host)
+		return checkKnowVolumes(t, in.Host)
 	}
 	return nil
 }
 
 // planJoinVolumes sets the disks of a new member for the further volumes.
-func planJoinVolumes(t status.Tree, in JoinResourceInput) (batch []change.Op) {
+func planJoinVolumes(t symlinktree.Reader, in JoinResourceInput) (batch []change.Op) {
 	for _, a := range in.Further {
 		if v, ok := schema.Layout.Of(in.Res).Get(t).Find(a.Volume); ok {
 			batch = append(batch, PlanDisk(in.Res, in.Host, v, a.Path))
@@ -210,7 +210,7 @@ func planJoinVolumes(t status.Tree, in JoinResourceInput) (batch []change.Op) {
 }
 
 // CheckGuest refuses if host is not a guest.
-func CheckGuest(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckGuest(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	switch {
 	case status.IsMember(t, string(r), host):
 		return refusal.New(fmt.Sprintf("marsadm leave-resource %s", r), "%s is a member of it, not a guest", host)

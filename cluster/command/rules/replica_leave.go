@@ -15,7 +15,7 @@ import (
 )
 
 // CheckLeave refuses unless host is a member that is down and not primary. elsewhere is set if the command runs on another host.
-func CheckLeave(t status.Tree, r symlinktree.Resource, host string, elsewhere, force bool) error {
+func CheckLeave(t symlinktree.Reader, r symlinktree.Resource, host string, elsewhere, force bool) error {
 	if MustStartOver(t, r, host, schema.JoinCommand) || isCreating(t, r, host) {
 		return nil // marsd has not used the disk
 	}
@@ -52,7 +52,7 @@ func CheckLeave(t status.Tree, r symlinktree.Resource, host string, elsewhere, f
 }
 
 // checkNotLast refuses to remove the only complete replica: the other members could never become primary.
-func checkNotLast(t status.Tree, r symlinktree.Resource, host string) error {
+func checkNotLast(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	complete := func(h string) bool { return CheckSynced(t, r, h) == nil }
 	others := strings.Fields(OthersOf(t, r, host))
 	if len(others) == 0 || NeedsSync(t, r, host) || slices.ContainsFunc(others, complete) {
@@ -65,7 +65,7 @@ func checkNotLast(t status.Tree, r symlinktree.Resource, host string) error {
 
 // CheckNotPrimary refuses if host is primary. The original waits until old status links do not count any more. Here the caller has asked
 // for current ones.
-func CheckNotPrimary(t status.Tree, r symlinktree.Resource, host string, force bool) error {
+func CheckNotPrimary(t symlinktree.Reader, r symlinktree.Resource, host string, force bool) error {
 	p := schema.Primary.Of(r).Get(t)
 	if schema.IsPrimary.Of(r, host).Get(t) && !force {
 		if p != host && p != "" && p != symlinktree.NoHost {
@@ -85,7 +85,7 @@ func CheckNotPrimary(t status.Tree, r symlinktree.Resource, host string, force b
 }
 
 // PlanLeave removes a member; the first change decides that. The original also removes the directories. Here they stay, for a later join.
-func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanLeave(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	batch := DeleteAll(t, schema.Disk.Of(r, host).Path, schema.Replay.Of(r, host).Path,
 		schema.SyncStatus.Of(r, host).Path, schema.SyncPos.Of(r, host).Path, schema.SkipCheck.Of(r, host).Path,
 		schema.VerifyStatus.Of(r, host).Path, schema.SyncSource.Of(r, host).Path,
@@ -104,7 +104,7 @@ func PlanLeave(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 }
 
 // isLastClientRecord reports whether a link records a client that no other member has recorded. The next primary needs it.
-func isLastClientRecord(t status.Tree, r symlinktree.Resource, path string) bool {
+func isLastClientRecord(t symlinktree.Reader, r symlinktree.Resource, path string) bool {
 	at, ok := schema.Client.Row.Match(path)
 	return ok && !slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
 		return m != at.Host && schema.Client.Of(r, m, at.Key).Exists(t)

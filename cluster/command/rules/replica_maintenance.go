@@ -26,7 +26,7 @@ type RotateInput struct {
 
 // PlanRotate creates the next log, empty: it asks the primary to continue in it. If no rotation is needed it returns nothing, and the
 // reason.
-func PlanRotate(t status.Tree, in RotateInput) (batch []change.Op, why string) {
+func PlanRotate(t symlinktree.Reader, in RotateInput) (batch []change.Op, why string) {
 	r, h := in.Res, in.Host
 	if !schema.IsPrimary.Of(r, h).Get(t) && !schema.DeviceOn.Of(r, h).Get(t) && !in.Force {
 		return nil, h + " is not primary"
@@ -75,7 +75,7 @@ type LogDeleteInput struct {
 
 // PlanLogDelete deletes logs, but never the last one, and none that a member has not replayed completely. While a node is joining (it has
 // a disk, but no position yet) it deletes nothing.
-func PlanLogDelete(t status.Tree, in LogDeleteInput) (batch []change.Op, why string) {
+func PlanLogDelete(t symlinktree.Reader, in LogDeleteInput) (batch []change.Op, why string) {
 	r := in.Res
 	needs := history.NeededLogsOf(history.Read(t, r))
 	if !needs.Known {
@@ -109,7 +109,7 @@ func PlanLogDelete(t status.Tree, in LogDeleteInput) (batch []change.Op, why str
 }
 
 // PlanLeftoverLinks is the part of PlanLogDelete that deletes the links of logs which are gone already.
-func PlanLeftoverLinks(t status.Tree, in LogDeleteInput) []change.Op {
+func PlanLeftoverLinks(t symlinktree.Reader, in LogDeleteInput) []change.Op {
 	if len(in.Logs) == 0 {
 		return nil
 	}
@@ -119,7 +119,7 @@ func PlanLeftoverLinks(t status.Tree, in LogDeleteInput) []change.Op {
 // planVersionDelete deletes version links and lineage links of all hosts with numbers below limit-1. The links of one more number are kept than of logs,
 // because a history is read back beyond its first log. Links that show how the members relate are kept, too. Links of one number are
 // deleted together, when all of them are old.
-func planVersionDelete(t status.Tree, in LogDeleteInput, limit int) []change.Op {
+func planVersionDelete(t symlinktree.Reader, in LogDeleteInput, limit int) []change.Op {
 	needed, _ := history.Read(t, in.Res).NeededLinks()
 	foot := min(limit-1, needed)
 	for _, m := range status.Members(t, string(in.Res)) {
@@ -154,11 +154,11 @@ func planVersionDelete(t status.Tree, in LogDeleteInput, limit int) []change.Op 
 }
 
 // PlanPurge returns the operations of purge.
-func PlanPurge(t status.Tree, r symlinktree.Resource, host string, logs []logfile.Info, foreign bool) []change.Op {
+func PlanPurge(t symlinktree.Reader, r symlinktree.Resource, host string, logs []logfile.Info, foreign bool) []change.Op {
 	h := history.Read(t, r)
 	keep := h.Logs()
 	member := make(map[string]bool)
-	for _, m := range ReplayMembers(t, r) {
+	for _, m := range replayMembers(t, r) {
 		member[m] = true
 	}
 	var batch []change.Op

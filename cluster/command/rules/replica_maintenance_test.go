@@ -221,7 +221,7 @@ func TestLastLogNumbers(t *testing.T) {
 // TestFirstLog: a resource can be deleted and created again many times, and always has enough log numbers.
 func TestFirstLog(t *testing.T) {
 	lives, last := 0, int64(0)
-	for first := FirstLog(0); first != 0; first = FirstLog(last) {
+	for first := firstLog(0); first != 0; first = firstLog(last) {
 		if int64(first) <= last || logfile.MaxSeq-first < minNumbers-1 {
 			t.Fatalf("resource %d begins at log %d, the one before has ended at %d", lives, first, last)
 		}
@@ -230,7 +230,7 @@ func TestFirstLog(t *testing.T) {
 	if lives < 50_000 {
 		t.Errorf("only %d resources, want 50,000", lives)
 	}
-	if got := FirstLog(7); got != 7+numberGap {
+	if got := firstLog(7); got != 7+numberGap {
 		t.Errorf("the second resource begins at log %d, want numberGap after the last one", got)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mars/cluster/command/change"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -75,7 +74,7 @@ func PlanPurgeNumbered(snap *symlinktree.Snapshot, r symlinktree.Resource, node 
 }
 
 // heardAllUntil returns the Lamport time up to which a host has received the links of all others, at most now.
-func heardAllUntil(t status.Tree, host string, now symlinktree.Stamp) symlinktree.Stamp {
+func heardAllUntil(t symlinktree.Reader, host string, now symlinktree.Stamp) symlinktree.Stamp {
 	for _, link := range []*schema.Link[symlinktree.Stamp]{schema.Time.Of(host), schema.Heard.Of(host)} {
 		if s, ok := link.Lookup(t); ok {
 			now = min(now, s)

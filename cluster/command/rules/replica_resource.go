@@ -16,8 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package checks and plans the life cycle of a replica: create, join, invalidate, leave and delete, and
-// the rotation and deletion of logs. It does no I/O; package replicaops carries the plans out.
+// The code in replica*.go checks and plans the life cycle of a replica: create, join, invalidate, leave and delete, and
+// the rotation and deletion of logs. It does no I/O; package ops carries the plans out.
 
 // The logs of a resource that is created again begin numberGap after the last number of its deleted predecessor, or less far when the
 // numbers run out. Each resource has at least minNumbers numbers.
@@ -26,9 +26,9 @@ const (
 	minNumbers = 10_000
 )
 
-// FirstLog returns the number of the first log of a resource. old is the highest log number of a deleted resource of that name, or 0. The
+// firstLog returns the number of the first log of a resource. old is the highest log number of a deleted resource of that name, or 0. The
 // result is 0 if all numbers are used up.
-func FirstLog(old int64) int {
+func firstLog(old int64) int {
 	switch left := logfile.MaxSeq - old; {
 	case old <= 0:
 		return 1
@@ -61,7 +61,7 @@ type CreatePlan struct {
 
 // PlanCreate returns the batches that create a resource, or refuses. It can resume after a part of its batches was
 // applied.
-func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
+func PlanCreate(t symlinktree.Reader, in CreateInput) (CreatePlan, error) {
 	r, h := in.Res, in.Host
 	p := CreatePlan{Size: in.Size}
 	p.Size = cmp.Or(p.Size, in.DiskSize/PageSize*PageSize)
@@ -70,7 +70,7 @@ func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 	}
 	old := schema.MaxNr.Of(r).Get(t)
 	begun, _ := membership.Beginning(t, r, h)
-	p.First = cmp.Or(in.First, begun.FirstLog, FirstLog(old))
+	p.First = cmp.Or(in.First, begun.FirstLog, firstLog(old))
 	if p.First <= 0 {
 		return p, refusal.New("use another name", "its log numbers are used up (maxnr %d)", old)
 	}
@@ -101,7 +101,7 @@ func PlanCreate(t status.Tree, in CreateInput) (CreatePlan, error) {
 }
 
 // planNewResource sets the IDs, creates the first log, and deletes the links that describe the content of an earlier resource.
-func planNewResource(t status.Tree, in CreateInput, firstLog int) (batch []change.Op, m schema.Member) {
+func planNewResource(t symlinktree.Reader, in CreateInput, firstLog int) (batch []change.Op, m schema.Member) {
 	r, h := in.Res, in.Host
 	m = schema.Member{Resource: newResourceID(t, r, in.Now), Command: schema.CreateCommand, FirstLog: firstLog}
 	m = identify(t, r, h, m, in.Disk, in.Now)
@@ -135,7 +135,7 @@ func memberLinks(r symlinktree.Resource, h, disk, device string) []change.Op {
 	}
 }
 
-func checkCreate(t status.Tree, in CreateInput, size int64) error {
+func checkCreate(t symlinktree.Reader, in CreateInput, size int64) error {
 	r, h := in.Res, in.Host
 	if err := CheckDiskUse(t, r, h, in.Disk); err != nil {
 		return err
@@ -157,7 +157,7 @@ func checkCreate(t status.Tree, in CreateInput, size int64) error {
 }
 
 // checkSoleCreator refuses to complete a creation after another node has created a resource of that name.
-func checkSoleCreator(t status.Tree, r symlinktree.Resource, host string) error {
+func checkSoleCreator(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if !membership.Overtaken(t, r, host) {
 		return nil
 	}
@@ -166,7 +166,7 @@ func checkSoleCreator(t status.Tree, r symlinktree.Resource, host string) error 
 }
 
 // CheckNew refuses to create a resource that has members, or is being created in pools.
-func CheckNew(t status.Tree, r symlinktree.Resource) error {
+func CheckNew(t symlinktree.Reader, r symlinktree.Resource) error {
 	if schema.Placed.Of(r).Exists(t) && !schema.Size.Of(r).Exists(t) {
 		return refusal.Exists.New(fmt.Sprintf("repeat the command with --size instead of the disk; marsadm delete-resource %s cancels it", r),
 			"it is being created in pools")
@@ -187,7 +187,7 @@ func CheckNew(t status.Tree, r symlinktree.Resource) error {
 
 // checkLeftovers refuses to create a replica while there are logs or version links of an earlier membership whose number is at least
 // from.
-func checkLeftovers(t status.Tree, r symlinktree.Resource, host string, logs []logfile.Info, from int) error {
+func checkLeftovers(t symlinktree.Reader, r symlinktree.Resource, host string, logs []logfile.Info, from int) error {
 	var found []string
 	for _, l := range logs {
 		if l.Name.Host == host && l.Name.Seq >= from {

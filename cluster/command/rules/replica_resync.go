@@ -30,13 +30,13 @@ func LacksLog(r *status.Report) bool {
 // SkipsLog reports whether the invalidation of host compares only the blocks of the log that it has not replayed. Unless
 // the administrator has asked for that, a deleted log must be the evident reason for the command. Any other replica can
 // be invalidated because a program has written to its disk, above all a detached one.
-func SkipsLog(t status.Tree, r symlinktree.Resource, host string, now *status.Report, asked bool) bool {
+func SkipsLog(t symlinktree.Reader, r symlinktree.Resource, host string, now *status.Report, asked bool) bool {
 	waitsForSync := now.Active.Attach && pool.Outdated(t, r, host)
 	return (asked || waitsForSync) && now.Disk.Error == 0 && member.CanSkipLog(t, r, host)
 }
 
 // WhyNotSkipped returns why SkipsLog is false although the administrator has asked for it.
-func WhyNotSkipped(t status.Tree, r symlinktree.Resource, host string, now *status.Report) string {
+func WhyNotSkipped(t symlinktree.Reader, r symlinktree.Resource, host string, now *status.Report) string {
 	const noEffect = "--skip-log has no effect, because "
 	switch {
 	case now.Disk.Error != 0:
@@ -60,7 +60,7 @@ func CheckNewLog(r *status.Report, src SyncSource) error {
 
 // PlanResync returns the position from which on the replica of host and the primary can differ, or the reason why everything has to be
 // compared. lacks is set if it lacks a log or skips one: such a replica is correct up to its position.
-func PlanResync(t status.Tree, r symlinktree.Resource, host string, src SyncSource, full, lacks bool) (base, why string) {
+func PlanResync(t symlinktree.Reader, r symlinktree.Resource, host string, src SyncSource, full, lacks bool) (base, why string) {
 	if full {
 		return "", "--full was given"
 	}
@@ -96,7 +96,7 @@ func PlanResync(t status.Tree, r symlinktree.Resource, host string, src SyncSour
 
 // FromFork returns the source at the log with which a rejoin by the log begins. It returns src if marsd has offered no such log, or if
 // the source does not have it any more.
-func FromFork(t status.Tree, r symlinktree.Resource, src SyncSource, offer schema.ResyncOffer) SyncSource {
+func FromFork(t symlinktree.Reader, r symlinktree.Resource, src SyncSource, offer schema.ResyncOffer) SyncSource {
 	first, offered := offer.RejoinLog()
 	if !offered || schema.Log.For(r, first).Read(t).Deleted {
 		return src
@@ -109,7 +109,7 @@ func FromFork(t status.Tree, r symlinktree.Resource, src SyncSource, offer schem
 
 // comparedSince reports whether the disk of host has been compared with that of fakedBy since the time at. fakedBy itself needs no
 // comparison.
-func comparedSince(t status.Tree, r symlinktree.Resource, host, fakedBy string, at symlinktree.Stamp) bool {
+func comparedSince(t symlinktree.Reader, r symlinktree.Resource, host, fakedBy string, at symlinktree.Stamp) bool {
 	e, _ := t.Entry(schema.SyncStatus.Of(r, host).Path)
 	return host == fakedBy || (e.Stamp > at && !NeedsSync(t, r, host))
 }

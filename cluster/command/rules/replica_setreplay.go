@@ -15,7 +15,7 @@ import (
 
 // CheckSetReplay returns the new position at the start of log n. It refuses unless replay is paused, and without force if logs would be
 // skipped.
-func CheckSetReplay(t status.Tree, r symlinktree.Resource, host string, n int, force bool) (symlinktree.Replay, error) {
+func CheckSetReplay(t symlinktree.Reader, r symlinktree.Resource, host string, n int, force bool) (symlinktree.Replay, error) {
 	none := symlinktree.Replay{}
 	if !schema.Disk.Of(r, host).Exists(t) {
 		return none, refusal.NotFound.New(fmt.Sprintf("marsadm join-resource %s DISK", r), "%s does not store it", host)
@@ -40,7 +40,7 @@ func CheckSetReplay(t status.Tree, r symlinktree.Resource, host string, n int, f
 
 // startLinks returns the version links with which the replica of host begins at the start of log n: those of the primary, or of another
 // member that knows a log of that number.
-func startLinks(t status.Tree, r symlinktree.Resource, host string, n int) []symlinktree.Version {
+func startLinks(t symlinktree.Reader, r symlinktree.Resource, host string, n int) []symlinktree.Version {
 	p := schema.Primary.Of(r).Get(t)
 	h := history.Read(t, r)
 	others := slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool { return m == host })
@@ -53,7 +53,7 @@ func startLinks(t status.Tree, r symlinktree.Resource, host string, n int) []sym
 }
 
 // CheckDetached refuses while the disk is attached, because marsd reads the position only when it opens the disk.
-func CheckDetached(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckDetached(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if schema.Attach.Of(r, host).Get(t) || schema.IsAttached.Of(r, host).Get(t) {
 		return refusal.New(fmt.Sprintf("marsadm detach %s", r), "the disk is attached on %s, and replay would go on where it is", host)
 	}
@@ -61,7 +61,7 @@ func CheckDetached(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 // PlanSetReplay moves the replica of host to the position to. The operations in forget delete its old position and come first.
-func PlanSetReplay(t status.Tree, r symlinktree.Resource, host string, to symlinktree.Replay) (forget, start []change.Op) {
+func PlanSetReplay(t symlinktree.Reader, r symlinktree.Resource, host string, to symlinktree.Replay) (forget, start []change.Op) {
 	for at, e := range schema.Version.Row.In(t.List(r.Dir())) {
 		if at.Host == host && at.Seq >= to.Seq {
 			forget = append(forget, change.Delete(e.Path))

@@ -16,7 +16,7 @@ import (
 
 // CheckUnattended returns why only an administrator may invalidate the replica of this node. copies is the tree with the
 // members whose data count.
-func CheckUnattended(c *status.Context, copies status.Tree) error {
+func CheckUnattended(c *status.Context, copies symlinktree.Reader) error {
 	t, r := c.Tree, c.Resource()
 	if err := CheckInvalidate(t, r, c.Node, false); err != nil {
 		return err
@@ -47,7 +47,7 @@ func CheckUnattended(c *status.Context, copies status.Tree) error {
 }
 
 // HeldBack reports whether a switch or a delay keeps the copy of a member behind.
-func HeldBack(t status.Tree, r symlinktree.Resource, host string) bool {
+func HeldBack(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return schema.ReplayDelay.Of(r, host).Get(t) > 0 ||
 		slices.ContainsFunc(CloseOrder, func(sw schema.Flag) bool { return !sw.Of(r, host).Get(t) })
 }

@@ -15,8 +15,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides whether a member may become primary, by a handover or a failover, and what data that would
-// lose. It does no I/O; package roleops carries the plans out.
+// The code in role*.go decides whether a member may become primary, by a handover or a failover, and what data that
+// would lose. It does no I/O; package ops carries the plans out.
 
 // PrimaryInput has what the preconditions of a handover depend on beside the tree.
 type PrimaryInput struct {
@@ -32,7 +32,7 @@ type PrimaryInput struct {
 
 // CheckPrimary checks everything that can be checked before a handover begins. Each change of the primary role calls
 // it, whether marsadm, a cluster manager or marsd starts that.
-func CheckPrimary(t status.Tree, in PrimaryInput) error {
+func CheckPrimary(t symlinktree.Reader, in PrimaryInput) error {
 	if err := checkNextPrimary(t, in); err != nil || !in.Live {
 		return err
 	}
@@ -47,13 +47,13 @@ func CheckPrimary(t status.Tree, in PrimaryInput) error {
 func AllowsHandover(op exclusion.Operation) bool { return op.Kind == exclusion.Sync || op.Host == "" }
 
 // MayReturn reports whether the primary role can return to old, because host is designated and has not become primary.
-func MayReturn(t status.Tree, r symlinktree.Resource, host, old string) bool {
+func MayReturn(t symlinktree.Reader, r symlinktree.Resource, host, old string) bool {
 	waits := schema.Primary.Of(r).Is(t, host) && !schema.IsPrimary.Of(r, host).Get(t)
 	return waits && old != host && status.IsMember(t, string(r), old) && !DiskFails(t, r, old)
 }
 
 // checkNextPrimary refuses a host that cannot become primary.
-func checkNextPrimary(t status.Tree, in PrimaryInput) error {
+func checkNextPrimary(t symlinktree.Reader, in PrimaryInput) error {
 	r, h := in.Res, in.Host
 	if err := CheckMayServe(t, r, h); err != nil {
 		return err
@@ -71,7 +71,7 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		return err
 	}
 	if old != h {
-		if err := CheckUsable(t, r, h, in.Force || in.AcceptLack); err != nil {
+		if err := checkUsable(t, r, h, in.Force || in.AcceptLack); err != nil {
 			return err
 		}
 		if err := checkOthersSynced(t, in, old); err != nil {
@@ -85,14 +85,14 @@ func checkNextPrimary(t status.Tree, in PrimaryInput) error {
 		return nil
 	}
 	if why := ReplayError(t, r, h); why != "" {
-		if err := CheckNotOutdated(t, r, h); err != nil {
+		if err := checkNotOutdated(t, r, h); err != nil {
 			return err
 		}
 		if in.BypassesOld {
 			return replayStopped(h, why, elsewhereOrForce(r))
 		}
 		byHand := fmt.Sprintf("look at marsadm view %s; marsadm invalidate %s copies everything again", r, r)
-		return replayStopped(h, why, SplitHint(t, r, byHand, h))
+		return replayStopped(h, why, splitHint(t, r, byHand, h))
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func elsewhereOrForce(r symlinktree.Resource) string {
 
 // checkOwnStorage refuses a host whose disk or log is faulty, unless force accepts that. Force for another purpose needs
 // a paused fetch, unless it ends the wait at a start.
-func checkOwnStorage(t status.Tree, in PrimaryInput, old string) error {
+func checkOwnStorage(t symlinktree.Reader, in PrimaryInput, old string) error {
 	r, h := in.Res, in.Host
 	at, _ := status.OwnDamage(t, r, h)
 	other := status.OtherDisk(t, string(r), h)
@@ -121,7 +121,7 @@ func checkOwnStorage(t status.Tree, in PrimaryInput, old string) error {
 	if in.Force && intact && fetches && AwaitedMembers(t, r, h) == "" {
 		byHand := fmt.Sprintf("marsadm failover %s loses least; "+
 			"to go on with only the logs that are here: marsadm pause-fetch %s; marsadm primary --force %s", r, r, r)
-		return refusal.WouldLoseData.New(SplitHint(t, r, byHand, h),
+		return refusal.WouldLoseData.New(splitHint(t, r, byHand, h),
 			"a forced handover may lose data and is refused while fetch is on")
 	}
 	if !in.Force && at != "" {
@@ -136,7 +136,7 @@ func checkOwnStorage(t status.Tree, in PrimaryInput, old string) error {
 }
 
 // checkSwitchesOn refuses a host that is detached or paused. With force its fetch may be paused.
-func checkSwitchesOn(t status.Tree, in PrimaryInput) error {
+func checkSwitchesOn(t symlinktree.Reader, in PrimaryInput) error {
 	r, h := in.Res, in.Host
 	for _, sw := range []struct {
 		link     schema.Flag
@@ -155,7 +155,7 @@ func checkSwitchesOn(t status.Tree, in PrimaryInput) error {
 
 // checkOthersSynced refuses a handover while another member has an unfinished resync, which would start over. It does
 // not if the disk of the old primary fails: then the handover is more important. See also yieldsToHandover.
-func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
+func checkOthersSynced(t symlinktree.Reader, in PrimaryInput, old string) error {
 	if in.Force || in.IgnoreSync || DiskFails(t, in.Res, old) {
 		return nil
 	}
@@ -165,10 +165,10 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 	if schema.Primary.Of(in.Res).Is(t, symlinktree.NoHost) || oldNeedsSync {
 		return nil
 	}
-	return CheckRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
+	return checkRunning(t, in.Res, exclusion.Handover, func(op exclusion.Operation) bool {
 		heard, known := schema.Time.Of(op.Host).Lookup(t)
 		silent := !known || heard < in.LongAgo // a host that has been unreachable for long does not count as syncing
-		waits := WaitsForDisk(t, in.Res, op.Host) || schema.CopyStopped.Of(in.Res, op.Host).Get(t)
+		waits := waitsForDisk(t, in.Res, op.Host) || schema.CopyStopped.Of(in.Res, op.Host).Get(t)
 		takesPart := op.Host == in.Host || op.Host == old
 		return op.Kind != exclusion.Sync || takesPart || silent || waits || yieldsToHandover(t, in.Res, op.Host)
 	})
@@ -176,14 +176,14 @@ func checkOthersSynced(t status.Tree, in PrimaryInput, old string) error {
 
 // yieldsToHandover reports whether the resync of host keeps its dirty bitmap with the next primary, or is one that no
 // administrator has asked for.
-func yieldsToHandover(t status.Tree, r symlinktree.Resource, host string) bool {
+func yieldsToHandover(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	incremental := schema.Resync.Of(r, host).Exists(t)
 	automatic := schema.SpareKeptState.Of(r, host).Is(t, schema.SparedByMarsd)
 	return incremental || automatic
 }
 
 // PlanDesignate makes host the designated primary, and stores the one before it in prev-primary.
-func PlanDesignate(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanDesignate(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	designation := Designation{Host: host}
 	if last, ok := schema.LastPrimary.Of(r).Lookup(t); ok && last != host {
 		designation.Previous = last
@@ -193,13 +193,13 @@ func PlanDesignate(t status.Tree, r symlinktree.Resource, host string) []change.
 
 // PlanRelease removes the designation. Its stamp is only just newer than that of the old value, so that a designation that is made
 // elsewhere at the same time wins.
-func PlanRelease(t status.Tree, r symlinktree.Resource) []change.Op {
+func PlanRelease(t symlinktree.Reader, r symlinktree.Resource) []change.Op {
 	e, _ := t.Entry(schema.Primary.Of(r).Path)
 	return []change.Op{change.SetAt(schema.Primary.Of(r).Path, symlinktree.NoHost, change.JustAfter(e.Stamp))}
 }
 
 // CheckReachable refuses a handover from an unreachable primary.
-func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
+func CheckReachable(t symlinktree.Reader, r symlinktree.Resource, old string, dead []string) error {
 	for _, h := range dead {
 		if h == old && !schema.IsPrimary.Of(r, old).Is(t, false) {
 			return refusal.WouldLoseData.New(
@@ -212,7 +212,7 @@ func CheckReachable(t status.Tree, r symlinktree.Resource, old string, dead []st
 
 // CheckDesignationAnswered refuses a handover from an unreachable member whose answer to its designation has not
 // arrived. That member can be primary by now.
-func CheckDesignationAnswered(t status.Tree, r symlinktree.Resource, dead []string) error {
+func CheckDesignationAnswered(t symlinktree.Reader, r symlinktree.Resource, dead []string) error {
 	p := schema.Primary.Of(r).Read(t)
 	stillServes := func(m string) bool { return !slices.Contains(dead, m) && schema.IsPrimary.Of(r, m).Get(t) }
 	if slices.ContainsFunc(symlinktree.Members(t, r), stillServes) {
@@ -229,7 +229,7 @@ func CheckDesignationAnswered(t status.Tree, r symlinktree.Resource, dead []stri
 
 // CheckDesignated returns an error if another command has designated a different host than expected. It aborts the
 // waits for a role change.
-func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) error {
+func CheckDesignated(t symlinktree.Reader, r symlinktree.Resource, expected string) error {
 	if p := schema.Primary.Of(r).Get(t); p != expected {
 		return refusal.New(fmt.Sprintf("marsadm view %s; to move the primary role again, repeat the command when %s has it", r, p),
 			"%s has been designated meanwhile", OrMissing(p))
@@ -238,7 +238,7 @@ func CheckDesignated(t status.Tree, r symlinktree.Resource, expected string) err
 }
 
 // Units returns the units of a resource. Without a stop unit the start unit is stopped.
-func Units(t status.Tree, r symlinktree.Resource) (start, stop string) {
+func Units(t symlinktree.Reader, r symlinktree.Resource) (start, stop string) {
 	start = schema.StartUnit.Of(r).Get(t)
 	stop = schema.StopUnit.Of(r).Get(t)
 	if stop == "" {
@@ -248,7 +248,7 @@ func Units(t status.Tree, r symlinktree.Resource) (start, stop string) {
 }
 
 // TemplatesMove reports whether units of templates follow the primary: the resource has some, and the link with their host.
-func TemplatesMove(t status.Tree, r symlinktree.Resource) bool {
+func TemplatesMove(t symlinktree.Reader, r symlinktree.Resource) bool {
 	start, _ := Units(t, r)
 	return start != "" && schema.SystemdWant.Of(r).Exists(t)
 }

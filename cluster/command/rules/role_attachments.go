@@ -8,15 +8,14 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/remote"
 	"mars/cluster/model/service"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
 // This file has the checks of CheckPrimary that protect the users of open devices.
 
-// CheckForwarding returns the primary, or why it cannot serve a new attachment.
-func CheckForwarding(t status.Tree, r symlinktree.Resource) (primary string, err error) {
+// checkForwarding returns the primary, or why it cannot serve a new attachment.
+func checkForwarding(t symlinktree.Reader, r symlinktree.Resource) (primary string, err error) {
 	primary, ok := schema.Primary.Of(r).Lookup(t)
 	switch {
 	case !ok || !schema.IsPrimary.Of(r, primary).Get(t):
@@ -29,12 +28,12 @@ func CheckForwarding(t status.Tree, r symlinktree.Resource) (primary string, err
 
 // checkOpenDevices refuses a handover that running users would notice, because they would see other content, lose their
 // connection or wait for long. A handover without users warns of the content, and waits for the rest.
-func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
-	primary, err := CheckForwarding(t, r)
+func checkOpenDevices(t symlinktree.Reader, r symlinktree.Resource, to string) error {
+	primary, err := checkForwarding(t, r)
 	if err != nil {
 		return err
 	}
-	if err := CheckContent(t, r, to); err != nil {
+	if err := checkContent(t, r, to); err != nil {
 		return err
 	}
 	if err := CheckServiceCanFollow(t, r, primary, to); err != nil {
@@ -59,11 +58,11 @@ func checkOpenDevices(t status.Tree, r symlinktree.Resource, to string) error {
 	case TemplatesMove(t, r), service.IsActive(t, r, primary):
 		return refusal.New(fmt.Sprintf("marsadm primary %s stops and starts them", r), "its services move with the primary role")
 	}
-	return CheckRunning(t, r, exclusion.Handover, AllowsHandover)
+	return checkRunning(t, r, exclusion.Handover, AllowsHandover)
 }
 
-// CheckContent refuses a copy that a scrub has found different.
-func CheckContent(t status.Tree, r symlinktree.Resource, host string) error {
+// checkContent refuses a copy that a scrub has found different.
+func checkContent(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if member.Read(t, r, host).Has(member.WrongContent) {
 		return refusal.New(fmt.Sprintf("marsadm verify --repair %s", r), "a scrub has found the copy of %s different", host)
 	}

@@ -14,12 +14,12 @@ import (
 
 // This file has the rules for a manual role change of a resource with automatic failover.
 
-func roleRecord(t status.Tree, r symlinktree.Resource) schema.RoleRecord {
+func roleRecord(t symlinktree.Reader, r symlinktree.Resource) schema.RoleRecord {
 	return failover.RoleRecord(t, r, status.Members(t, string(r)))
 }
 
 // silentHolder returns the unreachable member that holds the role record; "" if there is none.
-func silentHolder(t status.Tree, r symlinktree.Resource, silent []string) string {
+func silentHolder(t symlinktree.Reader, r symlinktree.Resource, silent []string) string {
 	if record := roleRecord(t, r); slices.ContainsFunc(silent, record.HeldBy) && status.IsMember(t, string(r), record.Holder) {
 		return record.Holder
 	}
@@ -27,7 +27,7 @@ func silentHolder(t status.Tree, r symlinktree.Resource, silent []string) string
 }
 
 // CheckStandby refuses a host that needs force to claim the role record.
-func CheckStandby(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckStandby(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	record := roleRecord(t, r)
 	why := failover.WhyNoStandby(t, r, record, host)
 	if why == "" || record.Holder == host || !record.HeldBy(record.Holder) {
@@ -45,7 +45,7 @@ func CheckStandby(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 // CheckQuorum refuses a host that cannot reach the voters.
-func CheckQuorum(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckQuorum(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if failover.RecordApplies(t, r, status.Members(t, string(r))) && schema.FailoverState.Of(r, host).Get(t).NoQuorum {
 		return noQuorum(host)
 	}
@@ -54,7 +54,7 @@ func CheckQuorum(t status.Tree, r symlinktree.Resource, host string) error {
 
 // CheckVotersAnswer refuses a handover without a quorum, because that would leave no primary. marsd asks the voters only when it
 // needs them, so their links count, too.
-func CheckVotersAnswer(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckVotersAnswer(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if roleRecord(t, r).HeldBy(host) {
 		return nil
 	}
@@ -62,11 +62,11 @@ func CheckVotersAnswer(t status.Tree, r symlinktree.Resource, host string) error
 }
 
 // CheckDemotion refuses to demote the primary without a quorum, because not even that node could be promoted again.
-func CheckDemotion(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckDemotion(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if !failover.RecordApplies(t, r, status.Members(t, string(r))) {
 		return nil
 	}
-	silent := func(node string) bool { return SilentBeside(t, node, host) }
+	silent := func(node string) bool { return silentBeside(t, node, host) }
 	own := failover.VoterOf(t, host)
 	lacksLeader := own.Votes && own.Leader == ""
 	if lacksLeader || !failover.QuorumOf(t, silent).Exists {
@@ -80,7 +80,7 @@ func noQuorum(host string) error {
 }
 
 // CheckSilentHolder refuses a handover from an unreachable holder, unless host is its standby.
-func CheckSilentHolder(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+func CheckSilentHolder(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) error {
 	if silentHolder(t, r, silent) == "" {
 		return nil
 	}
@@ -88,7 +88,7 @@ func CheckSilentHolder(t status.Tree, r symlinktree.Resource, host string, silen
 }
 
 // checkClaim refuses a forced failover that ends at end, if its claim needs force.
-func checkClaim(t status.Tree, r symlinktree.Resource, host string, end logfile.Position) error {
+func checkClaim(t symlinktree.Reader, r symlinktree.Resource, host string, end logfile.Position) error {
 	record := roleRecord(t, r)
 	released, err := logfile.ParsePosition(record.End)
 	if err == nil && record.Phase == schema.RoleReleased && record.Holder != host && released.Passed(end) {
@@ -100,7 +100,7 @@ func checkClaim(t status.Tree, r symlinktree.Resource, host string, end logfile.
 
 // boundByRecord replaces what the sync mode promises, because a holder continues without each member that is no standby.
 // The last record of the old primary counts also after its voters were replaced.
-func (f *Failover) boundByRecord(t status.Tree, r symlinktree.Resource, host string) {
+func (f *Failover) boundByRecord(t symlinktree.Reader, r symlinktree.Resource, host string) {
 	if !failover.RecordApplies(t, r, status.Members(t, string(r))) && !schema.Role.Of(r, f.Old).Get(t).Active() {
 		return
 	}

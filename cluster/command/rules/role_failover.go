@@ -17,6 +17,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -86,6 +87,14 @@ type Failover struct {
 	res         symlinktree.Resource // for the advised commands
 	backupHint  string               // see backupHint
 	attachments []string             // see describeAttachments
+}
+
+// KnownLostTime returns LostTime. It is negative if that is unknown, as it is before a method was chosen.
+func (f Failover) KnownLostTime() time.Duration {
+	if f.Method == "" {
+		return -1
+	}
+	return f.LostTime
 }
 
 // PlanFailover decides how the host of c becomes primary, or refuses. For a handover the checks of CheckPrimary and
@@ -183,7 +192,7 @@ func checkMayFailOver(c *status.Context, in FailoverInput, reach Reach) error {
 }
 
 // checkLossAccepted refuses a forced failover whose plan loses more than the administrator has accepted.
-func checkLossAccepted(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
+func checkLossAccepted(t symlinktree.Reader, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
 	if err := checkLack(t, r, host, f, in); err != nil {
 		return err
 	}
@@ -206,8 +215,8 @@ func stillPrimary(r symlinktree.Resource, m string) error {
 
 // CheckDrill refuses if a failover to host would be refused, or would serve content that is known to differ. On a
 // backup node or a protected member it checks only the data.
-func CheckDrill(t status.Tree, r symlinktree.Resource, host string) error {
-	if err := CheckContent(t, r, host); err != nil {
+func CheckDrill(t symlinktree.Reader, r symlinktree.Resource, host string) error {
+	if err := checkContent(t, r, host); err != nil {
 		return err
 	}
 	if err := CheckDiskHasPosition(t, r, host); err != nil || Serves(t, r, host) {
@@ -220,7 +229,7 @@ func CheckDrill(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 // AsPrimary returns the changes of the tree by which host has become the only primary.
-func AsPrimary(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func AsPrimary(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	batch := []change.Op{change.Set(schema.Primary.Of(r).To(host))}
 	for _, m := range status.Members(t, string(r)) {
 		batch = append(batch, change.Set(schema.IsPrimary.Of(r, m).To(m == host)))
@@ -236,7 +245,7 @@ func WhyFlushWaits(c status.Context, primary string, batch []change.Op) string {
 	}
 	c.Tree, c.Host = change.After(c.Tree, batch...), primary
 	for _, f := range c.Findings(c.Report(primary)) {
-		if f.Name == "flush-will-wait" || f.Name == "flush-waits" {
+		if f.Is(status.CondFlushWillWait, status.CondFlushWaits) {
 			return f.Problem
 		}
 	}
@@ -244,19 +253,19 @@ func WhyFlushWaits(c status.Context, primary string, batch []change.Op) string {
 }
 
 // checkBranch refuses a replica on a branch that has lost an earlier failover. No force overrides this.
-func checkBranch(t status.Tree, r symlinktree.Resource, host, old string) error {
+func checkBranch(t symlinktree.Reader, r symlinktree.Resource, host, old string) error {
 	rel := history.Read(t, r).Relate(host, old)
 	if old == "" || rel.Kind != history.Diverged {
 		return nil
 	}
 	byHand := fmt.Sprintf("run it on a member that follows %s; marsadm invalidate %s makes %s one. "+
 		"To go back to this branch instead: %s", old, r, host, ForceHint(r))
-	return refusal.WouldLoseData.New(SplitHint(t, r, byHand, host),
+	return refusal.WouldLoseData.New(splitHint(t, r, byHand, host),
 		"%s is on another branch than %s, and a failover would discard the branch of %s: %s", host, old, old, rel.Reason)
 }
 
 // checkPromotion refuses a host that cannot serve the history of the resource. Paused fetch and replay are resumed.
-func checkPromotion(t status.Tree, in PrimaryInput) error {
+func checkPromotion(t symlinktree.Reader, in PrimaryInput) error {
 	r, host := in.Res, in.Host
 	in.IgnoreSync = true
 	in.AcceptLack = true
@@ -264,7 +273,7 @@ func checkPromotion(t status.Tree, in PrimaryInput) error {
 	if err := CheckPrimary(resumed, in); err != nil {
 		return err
 	}
-	if err := CheckUsable(t, r, host, true); err != nil {
+	if err := checkUsable(t, r, host, true); err != nil {
 		return err
 	}
 	if why := ReplayError(t, r, host); why != "" {
@@ -274,7 +283,7 @@ func checkPromotion(t status.Tree, in PrimaryInput) error {
 }
 
 // PlanResume turns on fetch and replay of host, where they are off.
-func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanResume(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	fetch, _ := PlanSetSwitch(t, r, host, schema.Connect, true, false)
 	replay, _ := PlanSetSwitch(t, r, host, schema.AllowReplay, true, false)
 	return append(fetch, replay...)
@@ -282,7 +291,7 @@ func PlanResume(t status.Tree, r symlinktree.Resource, host string) []change.Op 
 
 // PlanPromotion designates host, accepts the loss of all writes after the end of f, and lets the services follow. marsd
 // acts on the link accept-loss, so lossless comes before it.
-func PlanPromotion(t status.Tree, r symlinktree.Resource, host string, f Failover) []change.Op {
+func PlanPromotion(t symlinktree.Reader, r symlinktree.Resource, host string, f Failover) []change.Op {
 	batch := slices.Concat(PlanHome(t, r, host), planRevoke(t, r, host), PlanDesignate(t, r, host))
 	if f.KeepsFlushed() {
 		batch = append(batch, change.Set(schema.Lossless.Of(r, host).To(true)))
@@ -296,7 +305,7 @@ func PlanPromotion(t status.Tree, r symlinktree.Resource, host string, f Failove
 
 // PlanHome records the member to which failback returns the primary role, before a failover or a drain moves the role
 // to host. An earlier record stays.
-func PlanHome(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanHome(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	old := OldPrimary(t, r)
 	if old == "" || old == host {
 		return nil
@@ -306,7 +315,7 @@ func PlanHome(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 
 // PlanForce is the batch of primary --force. With fetch paused it accepts the loss of all logs that are not here. With
 // fetch on, the force is about a damaged own log or another disk, and marsd still waits for the other members.
-func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanForce(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	batch := append(planRevoke(t, r, host), PlanDesignate(t, r, host)...)
 	if at, known := history.Read(t, r).Stands(host); known && !schema.Connect.Of(r, host).Get(t) {
 		batch = append(batch, change.Set(schema.AcceptLoss.Of(r, host).To(at)))
@@ -316,10 +325,10 @@ func PlanForce(t status.Tree, r symlinktree.Resource, host string) []change.Op {
 
 // NotFetched returns what host lacks for a forced failover that ends at end, "" if it has all. That includes its
 // replayGoal.
-func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
+func NotFetched(t symlinktree.Reader, r symlinktree.Resource, host string, end logfile.Position, silent []string) string {
 	x := ReachOf(t, r, host, silent)
 	if end.Passed(x.Has) {
-		return fmt.Sprintf("%s are still to be fetched from %s", status.SizeText(x.Fetch), Words(x.Sources))
+		return fmt.Sprintf("%s are still to be fetched from %s", wording.SizeText(x.Fetch), Words(x.Sources))
 	}
 	if goal := replayGoal(t, r, host, x.Writer, end); goal != "" {
 		return "replay has not passed " + goal
@@ -329,7 +338,7 @@ func NotFetched(t status.Tree, r symlinktree.Resource, host string, end logfile.
 
 // replayGoal returns what the replay of host has to pass before a forced failover designates it; "" if there is
 // nothing. As the designated member it would stop at a fork.
-func replayGoal(t status.Tree, r symlinktree.Resource, host, writer string, end logfile.Position) string {
+func replayGoal(t symlinktree.Reader, r symlinktree.Resource, host, writer string, end logfile.Position) string {
 	switch {
 	case beforeFork(t, r, host, writer, end):
 		return "the fork of a split brain"
@@ -340,7 +349,7 @@ func replayGoal(t status.Tree, r symlinktree.Resource, host, writer string, end 
 }
 
 // afterSyncEnd returns the tree with host as a consistent member, if only replay is missing for that.
-func afterSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) status.Tree {
+func afterSyncEnd(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) symlinktree.Reader {
 	if member.Read(t, r, host).HasContent() || !reachesSyncEnd(t, r, host, silent) {
 		return t
 	}
@@ -349,7 +358,7 @@ func afterSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []s
 
 // withoutStopAtDeletedLog returns the tree without the error at which an outdated copy stops when it has replayed all
 // of its logs. That does not prevent a forced failover, which counts the deleted logs as lost.
-func withoutStopAtDeletedLog(t status.Tree, r symlinktree.Resource, host string) status.Tree {
+func withoutStopAtDeletedLog(t symlinktree.Reader, r symlinktree.Resource, host string) symlinktree.Reader {
 	stop := schema.ReplayCode.Of(r, host)
 	if stop.Get(t).Code != -int(syscall.ENOENT) || !pool.Outdated(t, r, host) {
 		return t
@@ -358,7 +367,7 @@ func withoutStopAtDeletedLog(t status.Tree, r symlinktree.Resource, host string)
 }
 
 // beforeFork reports whether a branch leaves the history of writer between the position of host and end.
-func beforeFork(t status.Tree, r symlinktree.Resource, host, writer string, end logfile.Position) bool {
+func beforeFork(t symlinktree.Reader, r symlinktree.Resource, host, writer string, end logfile.Position) bool {
 	h := history.Read(t, r)
 	at, _ := h.Stands(host)
 	return at.Log.Seq < end.Log.Seq && slices.ContainsFunc(h.Hosts(), func(m string) bool {
@@ -369,11 +378,11 @@ func beforeFork(t status.Tree, r symlinktree.Resource, host, writer string, end 
 
 // checkLack refuses a forced failover without some volumes if the loss has a limit. Unless forced, it also refuses if a
 // member that answers has all volumes.
-func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
+func checkLack(t symlinktree.Reader, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
 	if len(f.Lacks) == 0 {
 		return nil
 	}
-	lacks := DeviceNames(r, f.Lacks)
+	lacks := deviceNames(r, f.Lacks)
 	better := lists.Filter(WithAllVolumes(t, r, in.Silent...), func(m string) bool {
 		return member.Read(t, r, m).Allows(member.Primary) && checkBranch(t, r, m, f.Old) == nil
 	})
@@ -389,7 +398,7 @@ func checkLack(t status.Tree, r symlinktree.Resource, host string, f Failover, i
 }
 
 // revokedDisklessClient returns the primary that host bypasses, if that node has a remote attachment; else "".
-func revokedDisklessClient(t status.Tree, r symlinktree.Resource, host string) string {
+func revokedDisklessClient(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	if old := OldPrimary(t, r); old != host && schema.OpenOrder.Of(r, old).Exists(t) {
 		return old
 	}
@@ -397,7 +406,7 @@ func revokedDisklessClient(t status.Tree, r symlinktree.Resource, host string) s
 }
 
 // planRevoke closes the remote attachment of the bypassed primary, so that the application can start elsewhere.
-func planRevoke(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func planRevoke(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	if old := revokedDisklessClient(t, r, host); old != "" {
 		return []change.Op{change.Delete(schema.OpenOrder.Of(r, old).Path)}
 	}

@@ -14,6 +14,7 @@ import (
 	"mars/cluster/model/trust"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -71,7 +72,7 @@ func (f *Failover) describeAttachments(c *status.Context) {
 
 // backupHint tells how host gets more than fetch bytes, from a backup node; "" if it cannot. That is no reason to
 // refuse a forced failover, because a backup node can claim any position.
-func backupHint(t status.Tree, r symlinktree.Resource, host string, fetch int64, silent []string) string {
+func backupHint(t symlinktree.Reader, r symlinktree.Resource, host string, fetch int64, silent []string) string {
 	for _, m := range status.Members(t, string(r)) {
 		if trust.MaySupply(t, r, m) {
 			continue
@@ -79,7 +80,7 @@ func backupHint(t status.Tree, r symlinktree.Resource, host string, fetch int64,
 		trusting := change.After(t, change.Set(schema.PreferredSources.Of(r, host).To([]string{m})))
 		if more := ReachOf(trusting, r, host, silent).Fetch - fetch; more > 0 {
 			return fmt.Sprintf("the backup node %s reports %s that no member has; if you trust it, run before the failover: "+
-				"marsadm set-connect-pref-list %s %s", m, status.SizeText(more), r, m)
+				"marsadm set-connect-pref-list %s %s", m, wording.SizeText(more), r, m)
 		}
 	}
 	return ""
@@ -89,7 +90,7 @@ func backupHint(t status.Tree, r symlinktree.Resource, host string, fetch int64,
 func (f Failover) timePending() bool { return f.FetchFirst && f.Fetch > 0 && f.Silence > 0 }
 
 // checkLeastLoss refuses, unless forced, to lose writes that a host has which answers.
-func checkLeastLoss(t status.Tree, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
+func checkLeastLoss(t symlinktree.Reader, r symlinktree.Resource, host string, f Failover, in FailoverInput) error {
 	force := fmt.Sprintf("; marsadm failover --force %s goes on without them", r)
 	oldReinstalled := f.Old != "" && status.LostPrimary(t, r) == f.Old && !slices.Contains(in.Silent, f.Old)
 	switch m := f.Fuller; {
@@ -134,7 +135,7 @@ func (f Failover) exceeds(limit time.Duration) bool {
 }
 
 // SteppedDown reports whether old has been demoted on request, so that it cannot have written since.
-func SteppedDown(t status.Tree, r symlinktree.Resource, old string) bool {
+func SteppedDown(t symlinktree.Reader, r symlinktree.Resource, old string) bool {
 	order, _ := t.Entry(schema.Primary.Of(r).Path)
 	return order.Value != old && !schema.IsPrimary.Of(r, old).Get(t) && !schema.LogRecovered.Of(r, old).Is(t, false) &&
 		schema.KnownOrder.Of(r, old).Is(t, order.Stamp)
@@ -166,7 +167,7 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 // missingConfirmers counts the hosts that may have confirmed the last FLUSH of old, and whose logs host does not get. A
 // member that has left, or that has begun a full resync, does not have these logs any more. A former member stops
 // counting when old has found its confirmed writes on enough others.
-func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, silent []string) (n int) {
+func missingConfirmers(t symlinktree.Reader, r symlinktree.Resource, host, old string, silent []string) (n int) {
 	counted := schema.SyncMembers.Of(r, old).Get(t)
 	for _, m := range hostsWithDisk(t, r) {
 		left := schema.Disk.Of(r, m).Read(t).Deleted
@@ -185,7 +186,7 @@ func missingConfirmers(t status.Tree, r symlinktree.Resource, host, old string, 
 }
 
 // hostsWithDisk returns the members, and the former members of which the tree still has the tombstone.
-func hostsWithDisk(t status.Tree, r symlinktree.Resource) (hosts []string) {
+func hostsWithDisk(t symlinktree.Reader, r symlinktree.Resource) (hosts []string) {
 	entries := t.List(r.Dir())
 	if all, ok := t.(interface {
 		Dir(string) []symlinktree.Entry
@@ -208,12 +209,12 @@ func (f Failover) KeepsFlushed() bool {
 func (f Failover) lossText() string {
 	var parts []string
 	if f.Lost > 0 {
-		text := fmt.Sprintf("%d bytes of log (%s)", f.Lost, status.HumanNumber(float64(f.Lost)))
+		text := fmt.Sprintf("%d bytes of log (%s)", f.Lost, wording.HumanNumber(float64(f.Lost)))
 		switch {
 		case f.timePending():
 			text += ", of a time that is known after the fetch"
 		case f.LostTime > 0:
-			text += ", written within " + status.SpanText(max(0.1, f.LostTime.Seconds()))
+			text += ", written within " + wording.SpanText(max(0.1, f.LostTime.Seconds()))
 		}
 		parts = append(parts, text)
 	}
@@ -236,7 +237,7 @@ func (f Failover) Statement() []string {
 		lines = append(lines, "that is an upper limit: marsd first replays the logs that continue the pre-resync snapshot")
 	}
 	if f.WithSilent > 0 {
-		lines = append(lines, status.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
+		lines = append(lines, wording.SizeText(f.WithSilent)+" of them are on a replica that does not answer")
 	}
 	if f.backupHint != "" {
 		lines = append(lines, f.backupHint)

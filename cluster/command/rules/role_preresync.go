@@ -13,6 +13,7 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -30,7 +31,7 @@ type PreResyncSnapshot struct {
 }
 
 func (k PreResyncSnapshot) String() string {
-	text := fmt.Sprintf("a pre-resync snapshot, whose last write is %s old (%v)", status.SpanText(k.Age.Seconds()), k.At)
+	text := fmt.Sprintf("a pre-resync snapshot, whose last write is %s old (%v)", wording.SpanText(k.Age.Seconds()), k.At)
 	if k.Discarded {
 		text += ", and which can have the discarded writes of a split brain"
 	}
@@ -108,11 +109,11 @@ func planPreResyncSnapshot(c *status.Context, in FailoverInput) (f Failover, app
 }
 
 // checkMayServePreResync refuses a host that may not become primary with its pre-resync snapshot, even by force.
-func checkMayServePreResync(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+func checkMayServePreResync(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) error {
 	if err := CheckMayServe(t, r, host); err != nil {
 		return err
 	}
-	if err := CheckConfirmed(t, r, host); err != nil {
+	if err := checkConfirmed(t, r, host); err != nil {
 		return err
 	}
 	return checkNoPrimaryAnswers(t, r, host, silent)
@@ -120,7 +121,7 @@ func checkMayServePreResync(t status.Tree, r symlinktree.Resource, host string, 
 
 // checkStateLost refuses a member that has lost both its pre-resync snapshot and the source of its resync. Waiting does
 // not help it.
-func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+func checkStateLost(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) error {
 	v, old := schema.KeptState.Of(r, host).Get(t), OldPrimary(t, r)
 	if v.Phase != schema.StateLost || !slices.Contains(silent, old) || member.Read(t, r, host).HasContent() || reachesSyncEnd(t, r, host, silent) {
 		return nil
@@ -130,7 +131,7 @@ func checkStateLost(t status.Tree, r symlinktree.Resource, host string, silent [
 }
 
 // reachesSyncEnd reports whether host has copied everything, and replays the rest without the unreachable members.
-func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent []string) bool {
+func reachesSyncEnd(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) bool {
 	state := member.Read(t, r, host)
 	end, copied := state.Progress().SyncEnd()
 	if !copied || state.Disk() == member.Copying || state.Has(member.ReplayStopped) {
@@ -140,7 +141,7 @@ func reachesSyncEnd(t status.Tree, r symlinktree.Resource, host string, silent [
 }
 
 // otherCandidates returns the members beside host that answer, may become primary and have a working disk.
-func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent []string) (list []string) {
+func otherCandidates(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) (list []string) {
 	for _, s := range member.In(t, r).Others(host) {
 		if slices.Contains(silent, s.Host) || s.Has(member.Unconfirmed) {
 			continue
@@ -154,7 +155,7 @@ func otherCandidates(t status.Tree, r symlinktree.Resource, host string, silent 
 }
 
 // betterCopy returns a consistent member that should serve instead of kept, the old primary first; "" if there is none.
-func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) string {
+func betterCopy(t symlinktree.Reader, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) string {
 	var better []member.Candidate
 	for _, m := range otherCandidates(t, r, host, silent) {
 		switch {
@@ -172,7 +173,7 @@ func betterCopy(t status.Tree, r symlinktree.Resource, host string, kept PreResy
 }
 
 // betterSyncing is betterCopy for the members that are being copied. has completes a sentence about that member.
-func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) (better, has string) {
+func betterSyncing(t symlinktree.Reader, r symlinktree.Resource, host string, kept PreResyncSnapshot, silent []string) (better, has string) {
 	keepers := []string{host}
 	for _, m := range otherCandidates(t, r, host, silent) {
 		switch {
@@ -192,7 +193,7 @@ func betterSyncing(t status.Tree, r symlinktree.Resource, host string, kept PreR
 }
 
 // beatsPreResync reports whether the replica of m, with the logs that it can replay, is at least as good as kept.
-func beatsPreResync(t status.Tree, r symlinktree.Resource, m string, kept PreResyncSnapshot, silent []string) bool {
+func beatsPreResync(t symlinktree.Reader, r symlinktree.Resource, m string, kept PreResyncSnapshot, silent []string) bool {
 	h, old := history.Read(t, r), OldPrimary(t, r)
 	if h.Relate(m, old).Kind == history.Diverged {
 		return false
@@ -209,7 +210,7 @@ func beatsPreResync(t status.Tree, r symlinktree.Resource, m string, kept PreRes
 }
 
 // checkNoPrimaryAnswers refuses if another member is primary and answers.
-func checkNoPrimaryAnswers(t status.Tree, r symlinktree.Resource, host string, silent []string) error {
+func checkNoPrimaryAnswers(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) error {
 	for _, m := range status.Members(t, string(r)) {
 		if m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && schema.IsPrimary.Of(r, m).Get(t) {
 			return stillPrimary(r, m)
@@ -261,7 +262,7 @@ func (f *Failover) describePreResyncLoss(c *status.Context, silent []string) {
 
 // PlanRestore requests the restore of the pre-resync snapshot. An interrupted invalidate may have left the switches
 // off.
-func PlanRestore(t status.Tree, r symlinktree.Resource, host string) []change.Op {
+func PlanRestore(t symlinktree.Reader, r symlinktree.Resource, host string) []change.Op {
 	return append([]change.Op{
 		change.Set(schema.KeptStateOrder.Of(r, host).To(schema.RestoreState)), change.Set(schema.Attach.Of(r, host).To(true)),
 	}, PlanResume(t, r, host)...)

@@ -32,13 +32,13 @@ type Reach struct {
 }
 
 // ReachOf follows the history that host should have, log by log. silent are the members that do not answer.
-func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string) Reach {
+func ReachOf(t symlinktree.Reader, r symlinktree.Resource, host string, silent []string) Reach {
 	outdated := pool.Outdated(t, r, host)
 	if !leaderHasWritten(t, r) {
 		t = change.After(t, change.Set(schema.Primary.Of(r).To(host))) // so that the longest history counts
 	}
 	h := history.Read(t, r)
-	answering := lists.Filter(ReplayMembers(t, r), func(m string) bool {
+	answering := lists.Filter(replayMembers(t, r), func(m string) bool {
 		return m != host && !slices.Contains(silent, m) && !status.Unconfirmed(t, string(r), m) && trust.MaySupply(t, r, m)
 	})
 	x := reachWalk{tree: t, res: r, history: h, host: host, answering: answering, hasAll: true, getsAll: true}
@@ -63,7 +63,7 @@ func ReachOf(t status.Tree, r symlinktree.Resource, host string, silent []string
 // reachWalk is the state of ReachOf between two logs.
 type reachWalk struct {
 	Reach
-	tree      status.Tree
+	tree      symlinktree.Reader
 	res       symlinktree.Resource
 	history   *history.History
 	host      string
@@ -149,7 +149,7 @@ func lengthOf(h *history.History, p history.Part) int64 {
 
 // leaderHasWritten reports whether the last primary has begun a log. If not, it may lack a part of the history, and the
 // other members do not follow beyond its position.
-func leaderHasWritten(t status.Tree, r symlinktree.Resource) bool {
+func leaderHasWritten(t symlinktree.Reader, r symlinktree.Resource) bool {
 	old := OldPrimary(t, r)
 	at, known := history.Read(t, r).Stands(old)
 	return !known || at.Log.Host == old

@@ -8,7 +8,6 @@ import (
 	"mars/cluster/model/member"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/service"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -16,12 +15,12 @@ import (
 // This file has the checks for a service that the keys declare.
 
 // HasApplication reports whether templates or keys start an application on the primary.
-func HasApplication(t status.Tree, r symlinktree.Resource) bool {
+func HasApplication(t symlinktree.Reader, r symlinktree.Resource) bool {
 	return TemplatesMove(t, r) || service.Follows(t, r)
 }
 
-// CheckService refuses a host that could not run the service.
-func CheckService(t status.Tree, r symlinktree.Resource, host string) error {
+// checkService refuses a host that could not run the service.
+func checkService(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if !member.Read(t, r, host).Has(member.ServiceUnfit) {
 		return nil
 	}
@@ -31,18 +30,18 @@ func CheckService(t status.Tree, r symlinktree.Resource, host string) error {
 
 // CheckServiceCanFollow refuses a handover after which the service could not run, although it can run on old. A service
 // that is running there counts, even if no member could start it with its present keys.
-func CheckServiceCanFollow(t status.Tree, r symlinktree.Resource, old, host string) error {
+func CheckServiceCanFollow(t symlinktree.Reader, r symlinktree.Resource, old, host string) error {
 	if old == "" || old == host {
 		return nil
 	}
 	report, _ := service.Answer(t, r, old)
-	if report.State != schema.ServiceRunning && CheckService(t, r, old) != nil {
+	if report.State != schema.ServiceRunning && checkService(t, r, old) != nil {
 		return nil
 	}
 	if strings.Contains(report.Unfit, service.OptionsRefused) {
 		return refusal.New("correct the options of the mount first", "no member could start the service: %s", report.Unfit)
 	}
-	if err := CheckService(t, r, host); err != nil {
+	if err := checkService(t, r, host); err != nil {
 		return err
 	}
 	fault := service.FaultOf(t, r, host)
@@ -54,7 +53,7 @@ func CheckServiceCanFollow(t status.Tree, r symlinktree.Resource, old, host stri
 }
 
 // CheckServiceReachable refuses a handover from a node whose service has outlasted its marsd.
-func CheckServiceReachable(t status.Tree, r symlinktree.Resource, old string, dead []string) error {
+func CheckServiceReachable(t symlinktree.Reader, r symlinktree.Resource, old string, dead []string) error {
 	if !slices.Contains(dead, old) || !service.IsActive(t, r, old) {
 		return nil
 	}
@@ -63,7 +62,7 @@ func CheckServiceReachable(t status.Tree, r symlinktree.Resource, old string, de
 }
 
 // CheckServiceRuns refuses unless the service runs on the designated primary.
-func CheckServiceRuns(t status.Tree, r symlinktree.Resource) error {
+func CheckServiceRuns(t symlinktree.Reader, r symlinktree.Resource) error {
 	primary := schema.Primary.Of(r).Get(t)
 	hint := fmt.Sprintf("marsadm why %s", r)
 	switch state, cause := service.StateOn(t, r, primary); {

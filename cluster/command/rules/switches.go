@@ -7,7 +7,6 @@ import (
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/remote"
 	"mars/cluster/model/service"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -24,7 +23,7 @@ func PlanSwitches(r symlinktree.Resource, host string, on bool) []change.Op {
 
 // PlanSetSwitch sets a switch, for host or for all hosts that have it. A switch that is on already stays as it is. One
 // that is off gets a new stamp, so that this command wins over an older opposite one that is still in transit.
-func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host string, sw schema.Flag, on, global bool) (batch []change.Op, already bool) {
+func PlanSetSwitch(t symlinktree.Reader, r symlinktree.Resource, host string, sw schema.Flag, on, global bool) (batch []change.Op, already bool) {
 	hosts := []string{host}
 	if global {
 		hosts = nil
@@ -43,7 +42,7 @@ func PlanSetSwitch(t status.Tree, r symlinktree.Resource, host string, sw schema
 }
 
 // CheckResumeSync refuses a resync without a primary, or from one in emergency mode.
-func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckResumeSync(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	p := schema.Primary.Of(r).Get(t)
 	if p == "" || p == symlinktree.NoHost {
 		return refusal.New(fmt.Sprintf("marsadm primary %s on the member with the right data", r),
@@ -56,7 +55,7 @@ func CheckResumeSync(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 // CheckUnused refuses to remove a device that is in use, unless forced.
-func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool) error {
+func CheckUnused(t symlinktree.Reader, r symlinktree.Resource, host string, force bool) error {
 	if v := schema.OpenCount.Of(r, host).Get(t); v != 0 && !force {
 		users := ""
 		if u, ok := schema.DeviceUsers.Of(r, host).Lookup(t); ok {
@@ -79,7 +78,7 @@ func CheckUnused(t status.Tree, r symlinktree.Resource, host string, force bool)
 }
 
 // CheckNoAttachment refuses while open-device or a live handover keeps the device open on a node.
-func CheckNoAttachment(t status.Tree, r symlinktree.Resource) error {
+func CheckNoAttachment(t symlinktree.Reader, r symlinktree.Resource) error {
 	if list := remote.Attachments(t, r); len(list) > 0 {
 		return refusal.InUse.New(fmt.Sprintf("stop its users, then marsadm close-device %s there", r), "the device is open on %s", list[0].Host)
 	}

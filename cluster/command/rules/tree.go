@@ -18,10 +18,10 @@ import (
 )
 
 // Has reports whether a link exists.
-func Has(t status.Tree, path string) bool { _, ok := t.Get(path); return ok }
+func Has(t symlinktree.Reader, path string) bool { _, ok := t.Get(path); return ok }
 
 // DeleteAll deletes those of the links that exist.
-func DeleteAll(t status.Tree, paths ...string) (batch []change.Op) {
+func DeleteAll(t symlinktree.Reader, paths ...string) (batch []change.Op) {
 	for _, p := range paths {
 		if Has(t, p) {
 			batch = append(batch, change.Delete(p))
@@ -31,12 +31,12 @@ func DeleteAll(t status.Tree, paths ...string) (batch []change.Op) {
 }
 
 // Describe returns "PATH is VALUE", for the progress of a wait.
-func Describe[T any](t status.Tree, link *schema.Link[T]) string {
+func Describe[T any](t symlinktree.Reader, link *schema.Link[T]) string {
 	return link.Path + " is " + OrMissing(link.Text(t))
 }
 
 // ReplayError returns the error at which replay has stopped on host; empty if it has not.
-func ReplayError(t status.Tree, r symlinktree.Resource, host string) string {
+func ReplayError(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	if !member.Read(t, r, host).Has(member.ReplayStopped) {
 		return ""
 	}
@@ -47,8 +47,8 @@ func ReplayError(t status.Tree, r symlinktree.Resource, host string) string {
 const PageSize = 4096
 
 // OthersOf returns the other members that have a position, separated by blanks.
-func OthersOf(t status.Tree, r symlinktree.Resource, host string) string {
-	return strings.Join(lists.Filter(ReplayMembers(t, r), func(m string) bool { return m != host }), " ")
+func OthersOf(t symlinktree.Reader, r symlinktree.Resource, host string) string {
+	return strings.Join(lists.Filter(replayMembers(t, r), func(m string) bool { return m != host }), " ")
 }
 
 // OrMissing returns v, or "nothing" if it is empty.
@@ -59,8 +59,8 @@ func OrMissing(v string) string {
 	return v
 }
 
-// ReplayMembers returns the members that have a position.
-func ReplayMembers(t status.Tree, r symlinktree.Resource) []string {
+// replayMembers returns the members that have a position.
+func replayMembers(t symlinktree.Reader, r symlinktree.Resource) []string {
 	return lists.Filter(status.Members(t, string(r)), func(m string) bool { return schema.Replay.Of(r, m).Exists(t) })
 }
 
@@ -73,19 +73,19 @@ func Words(list []string) string {
 }
 
 // hasLinksOf reports whether a resource has links of host. Only then --force can mean that host.
-func hasLinksOf(t status.Tree, r symlinktree.Resource, host string) bool {
+func hasLinksOf(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return slices.Contains(status.Peers(t, string(r)), host) || len(t.List(schema.TodoDir.Of(r, host).Path)) > 0 ||
 		len(t.List(schema.StatusDir.Of(r, host).Path)) > 0
 }
 
 // NeedsSync reports whether the disk of host has not been copied completely.
-func NeedsSync(t status.Tree, r symlinktree.Resource, host string) bool {
+func NeedsSync(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return member.Read(t, r, host).Disk() == member.Copying
 }
 
 // PeersOf returns the members, guests and diskless clients of a resource, or all hosts of the cluster if res is empty,
 // without this node.
-func PeersOf(t status.Tree, res, node string) []string {
+func PeersOf(t symlinktree.Reader, res, node string) []string {
 	list := status.Hosts(t)
 	if res != "" {
 		list = status.Peers(t, res)
@@ -104,7 +104,7 @@ func MemberDirs(r symlinktree.Resource, host string) []string {
 }
 
 // ResourceDirs returns the directories of one resource.
-func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
+func ResourceDirs(t symlinktree.Reader, r symlinktree.Resource) []string {
 	dirs := []string{r.Dir()}
 	for _, d := range t.Dirs(r.Dir()) {
 		dirs = append(dirs, filepath.Join(r.Dir(), d))
@@ -114,7 +114,7 @@ func ResourceDirs(t status.Tree, r symlinktree.Resource) []string {
 
 // LiveSnapshots returns the names of the snapshots of host that are still valid, and the users of the first one in use.
 // It leaves out that of a scheduled drill, which yields.
-func LiveSnapshots(t status.Tree, r symlinktree.Resource, host string) (names []string, used string) {
+func LiveSnapshots(t symlinktree.Reader, r symlinktree.Resource, host string) (names []string, used string) {
 	for at := range schema.Snapshot.Row.In(t.List(schema.StatusDir.Of(r, host).Path)) {
 		s, ok := schema.Snapshot.Of(r, host, at.Key).Lookup(t)
 		if !ok || s.Ended != "" || drill.OwnsSnapshot(at.Key, s.Temporary) {
@@ -132,7 +132,7 @@ func LiveSnapshots(t status.Tree, r symlinktree.Resource, host string) (names []
 	return names, used
 }
 
-// DeviceNames returns the names of the devices of volumes: db.wal, db.index.
-func DeviceNames(r symlinktree.Resource, list []volume.Volume) string {
+// deviceNames returns the names of the devices of volumes: db.wal, db.index.
+func deviceNames(r symlinktree.Resource, list []volume.Volume) string {
 	return strings.Join(lists.Map(list, func(v volume.Volume) string { return volume.DeviceName(r, v.Name) }), ", ")
 }

@@ -55,7 +55,7 @@ func CheckRepairSource(c *status.Context, from string, force bool) error {
 
 // PlanCopyAsIs tells whether the next resync of a host overrules the scrub checksums, as that of invalidate --full
 // does.
-func PlanCopyAsIs(t status.Tree, r symlinktree.Resource, host string, full bool) []change.Op {
+func PlanCopyAsIs(t symlinktree.Reader, r symlinktree.Resource, host string, full bool) []change.Op {
 	link := schema.CopyAsIs.Of(r, host)
 	if full && schema.VerifyAgreed.Of(r).Exists(t) {
 		return []change.Op{change.Set(link.To(true))}

@@ -17,7 +17,7 @@ import (
 // This file has the rules by which a resource becomes a volume of another one without a copy.
 
 // CheckAbsorb refuses unless the resource other can become a volume. Whether its disks are equal is left to Unequal.
-func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) error {
+func CheckAbsorb(t symlinktree.Reader, in LayoutInput, other symlinktree.Resource) error {
 	for _, r := range []symlinktree.Resource{in.Res, other} {
 		if order, incomplete := schema.CloneOf(t, r); incomplete {
 			return refusal.New(fmt.Sprintf("marsadm why %s", r), "%s is %s", r, order.Describe())
@@ -37,7 +37,7 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 	if err := checkSteady(t, other, in.Host); err != nil {
 		return err
 	}
-	if err := CheckRunning(t, other, exclusion.RemoveVolume, nil); err != nil {
+	if err := checkRunning(t, other, exclusion.RemoveVolume, nil); err != nil {
 		return err
 	}
 	for _, m := range members {
@@ -66,7 +66,7 @@ func CheckAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) erro
 }
 
 // checkReady refuses unless the device of member is closed, and its replica is consistent and can catch up with primary.
-func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) error {
+func checkReady(t symlinktree.Reader, r symlinktree.Resource, primary, member string) error {
 	why := fmt.Sprintf("marsadm why %s", r)
 	if err := CheckNoAttachment(t, r); err != nil {
 		return err
@@ -92,7 +92,7 @@ func checkReady(t status.Tree, r symlinktree.Resource, primary, member string) e
 
 // checkNoRecoveryWindow refuses to delete snapshots or a recovery window together with their resource, unless forced.
 // It always refuses while a snapshot is in use.
-func checkNoRecoveryWindow(t status.Tree, r symlinktree.Resource, host string, force bool) error {
+func checkNoRecoveryWindow(t symlinktree.Reader, r symlinktree.Resource, host string, force bool) error {
 	switch names, used := LiveSnapshots(t, r, host); {
 	case used != "":
 		return refusal.InUse.New("close it", "%s: %s", r, used)
@@ -104,7 +104,7 @@ func checkNoRecoveryWindow(t status.Tree, r symlinktree.Resource, host string, f
 }
 
 // Behind describes a member that has not replayed all that primary has published; "" if there is none.
-func Behind(t status.Tree, r symlinktree.Resource, primary string) (missing string, err error) {
+func Behind(t symlinktree.Reader, r symlinktree.Resource, primary string) (missing string, err error) {
 	for _, m := range status.Members(t, string(r)) {
 		if missing, err = CheckPositions(t, r, primary, m); missing != "" || err != nil {
 			break
@@ -115,7 +115,7 @@ func Behind(t status.Tree, r symlinktree.Resource, primary string) (missing stri
 
 // Unequal describes why the disks of a resource may differ; "" if the last primary has been demoted, and each disk has
 // all of its log.
-func Unequal(t status.Tree, r symlinktree.Resource, last string) (missing string, err error) {
+func Unequal(t symlinktree.Reader, r symlinktree.Resource, last string) (missing string, err error) {
 	end, _ := history.Read(t, r).Stands(last)
 	for _, m := range status.Members(t, string(r)) {
 		at, known := schema.Replay.Of(r, m).Lookup(t)
@@ -131,7 +131,7 @@ func Unequal(t status.Tree, r symlinktree.Resource, last string) (missing string
 
 // PlanHandDisksOver gives the disks of other to the new volume, and then removes all memberships of other. The link
 // size of other stays, so that an interrupted command can continue.
-func PlanHandDisksOver(t status.Tree, in LayoutInput, other symlinktree.Resource) (give, end []change.Op) {
+func PlanHandDisksOver(t symlinktree.Reader, in LayoutInput, other symlinktree.Resource) (give, end []change.Op) {
 	block := cmp.Or(schema.BlockSize.Of(other).Get(t), symlinktree.DefaultBlockSize)
 	give = []change.Op{change.Set(schema.VolumeBlockSize.Of(in.Res, in.Name).To(block))}
 	end = []change.Op{change.Set(schema.Deleted.Of(other).To(schema.DeletedWithoutID))}
@@ -143,7 +143,7 @@ func PlanHandDisksOver(t status.Tree, in LayoutInput, other symlinktree.Resource
 }
 
 // HandedOver reports whether an earlier command has given the disks of other to the volume, and has begun to delete other.
-func HandedOver(t status.Tree, in LayoutInput, other symlinktree.Resource) bool {
+func HandedOver(t symlinktree.Reader, in LayoutInput, other symlinktree.Resource) bool {
 	deleted, disk := schema.Deleted.Of(other).Read(t), schema.VolumeDisk.Of(in.Res, in.Host, in.Name).Get(t)
 	size := schema.Size.Of(other).Read(t)
 	return deleted.State == schema.Present && (size.State != schema.Present || deleted.Stamp > size.Stamp) && disk.Equal
@@ -151,7 +151,7 @@ func HandedOver(t status.Tree, in LayoutInput, other symlinktree.Resource) bool 
 
 // PlanResumeAbsorb returns the links of PlanHandDisksOver for the present end of the resource, which may have grown since.
 // It refuses if a disk has got another use.
-func PlanResumeAbsorb(t status.Tree, in LayoutInput, other symlinktree.Resource) (batch []change.Op, err error) {
+func PlanResumeAbsorb(t symlinktree.Reader, in LayoutInput, other symlinktree.Resource) (batch []change.Op, err error) {
 	for _, m := range status.Members(t, string(in.Res)) {
 		disk := schema.VolumeDisk.Of(in.Res, m, in.Name).Get(t)
 		if !disk.Equal {

@@ -15,14 +15,14 @@ import (
 
 // This file has the rules for a member that has consistent copies of the earlier volumes only: see diskstate.Lacks.
 
-// CheckUsable refuses to promote a host without a consistent copy of the volumes. With acceptLack it may lack the later
+// checkUsable refuses to promote a host without a consistent copy of the volumes. With acceptLack it may lack the later
 // volumes.
-func CheckUsable(t status.Tree, r symlinktree.Resource, host string, acceptLack bool) error {
+func checkUsable(t symlinktree.Reader, r symlinktree.Resource, host string, acceptLack bool) error {
 	lacks := diskstate.Lacks(t, r, host)
 	if len(lacks) == 0 {
 		return CheckSynced(t, r, host)
 	}
-	if err := CheckConfirmed(t, r, host); err != nil || acceptLack {
+	if err := checkConfirmed(t, r, host); err != nil || acceptLack {
 		return err
 	}
 	hint := fmt.Sprintf("wait until it is copied: marsadm view %s", r)
@@ -30,17 +30,17 @@ func CheckUsable(t status.Tree, r symlinktree.Resource, host string, acceptLack 
 		hint = refusal.Hint(err) + ", and wait until it is copied"
 	}
 	return refusal.WouldLoseData.New(fmt.Sprintf("%s; if the primary is lost, marsadm failover %s goes on without it "+
-		"(with --force while the primary answers)", hint, r), "%s lacks the volume %s", host, DeviceNames(r, lacks))
+		"(with --force while the primary answers)", hint, r), "%s lacks the volume %s", host, deviceNames(r, lacks))
 }
 
-// WaitsForDisk reports whether the resync of host has stopped at a volume for which it has no disk.
-func WaitsForDisk(t status.Tree, r symlinktree.Resource, host string) bool {
+// waitsForDisk reports whether the resync of host has stopped at a volume for which it has no disk.
+func waitsForDisk(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	lacks := diskstate.Lacks(t, r, host)
 	return len(lacks) > 0 && diskstate.VolumeDisk(t, r, host, lacks[0]).Path == ""
 }
 
 // WithAllVolumes returns the members that have a consistent copy of each volume, except those in leaveOut.
-func WithAllVolumes(t status.Tree, r symlinktree.Resource, leaveOut ...string) []string {
+func WithAllVolumes(t symlinktree.Reader, r symlinktree.Resource, leaveOut ...string) []string {
 	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool {
 		return slices.Contains(leaveOut, m) || CheckSynced(t, r, m) != nil
 	})
@@ -49,12 +49,12 @@ func WithAllVolumes(t status.Tree, r symlinktree.Resource, leaveOut ...string) [
 // LackText tells what becomes of the volumes that host lacks when it is promoted.
 func LackText(r symlinktree.Resource, host string, lacks []volume.Volume) string {
 	return fmt.Sprintf("%s lacks the volume %s, which leaves the resource; its disks on the other members stay as they are",
-		host, DeviceNames(r, lacks))
+		host, deviceNames(r, lacks))
 }
 
 // VolumesDiffer reports whether the volumes of host may differ from those of primary in places that no log names: both
 // have changed the volumes, or each has added one from its own disk.
-func VolumesDiffer(t status.Tree, r symlinktree.Resource, host, primary string) bool {
+func VolumesDiffer(t symlinktree.Reader, r symlinktree.Resource, host, primary string) bool {
 	if !diskstate.HasVolumes(t, r, host) {
 		return false
 	}

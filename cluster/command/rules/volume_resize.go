@@ -16,12 +16,12 @@ import (
 )
 
 // CheckResize returns the new size of a volume, or refuses. wanted is 0 for the largest possible size.
-func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wanted int64) (int64, error) {
+func CheckResize(t symlinktree.Reader, r symlinktree.Resource, host, name string, wanted int64) (int64, error) {
 	if !schema.IsPrimary.Of(r, host).Get(t) {
 		p := schema.Primary.Of(r).Get(t)
 		return 0, refusal.New("run it there", "only the actual primary can enlarge it; designated primary: %s", OrMissing(p))
 	}
-	if s := AwaitedSplit(t, r); s.Found {
+	if s := awaitedSplit(t, r); s.Found {
 		return 0, refusal.New("resolve it first", "split brain between %s and %s", s.Host1, s.Host2)
 	}
 	v, err := FindVolume(t, r, name)
@@ -54,7 +54,7 @@ func CheckResize(t status.Tree, r symlinktree.Resource, host, name string, wante
 }
 
 // DisksBelow names the disks of a volume that hold less than size bytes, or whose size is not known.
-func DisksBelow(t status.Tree, r symlinktree.Resource, name string, size int64) string {
+func DisksBelow(t symlinktree.Reader, r symlinktree.Resource, name string, size int64) string {
 	v, _ := schema.Layout.Of(r).Get(t).Find(name)
 	var list []string
 	for _, m := range pool.AwaitedMembers(t, r) {
@@ -70,13 +70,13 @@ func DisksBelow(t status.Tree, r symlinktree.Resource, name string, size int64) 
 }
 
 // CompleteReplicas returns the members other than host that have a complete copy.
-func CompleteReplicas(t status.Tree, r symlinktree.Resource, host string) []string {
+func CompleteReplicas(t symlinktree.Reader, r symlinktree.Resource, host string) []string {
 	return slices.DeleteFunc(status.Members(t, string(r)), func(m string) bool { return m == host || NeedsSync(t, r, m) })
 }
 
 // PlanResizeKeeping returns the changes that enlarge the device with the content that the disk of host has, in this
 // order. at is the present time.
-func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size int64, at symlinktree.Stamp) []change.Op {
+func PlanResizeKeeping(t symlinktree.Reader, r symlinktree.Resource, host string, size int64, at symlinktree.Stamp) []change.Op {
 	batch, now := DeleteAll(t, schema.GrowTo.Of(r).Path), diskstate.ReadSizes(t, r, host).Device
 	if schema.GrownByZeroes.Of(r).Get(t).To > now { // another primary was about to enlarge the device
 		batch = append(batch, change.Delete(schema.GrownByZeroes.Of(r).Path))
@@ -89,7 +89,7 @@ func PlanResizeKeeping(t status.Tree, r symlinktree.Resource, host string, size 
 
 // MissingSize describes why host does not have the size of the device yet, although its replica is complete; empty if it
 // has.
-func MissingSize(t status.Tree, r symlinktree.Resource, host string) string {
+func MissingSize(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	if s := diskstate.ReadSizes(t, r, host); s.Replica < s.Device && s.ZeroTo == 0 {
 		return host + " gets the new volumes when its replay has reached their addition"
 	} else if s.Replica < s.Device {

@@ -9,7 +9,6 @@ import (
 	"mars/cluster/model/diskstate"
 	"mars/cluster/model/member"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
@@ -18,7 +17,7 @@ import (
 // This file has the rules for the disks that a member gives to the volumes of a resource.
 
 // FindVolume returns a volume of a resource, or refuses.
-func FindVolume(t status.Tree, r symlinktree.Resource, name string) (volume.Volume, error) {
+func FindVolume(t symlinktree.Reader, r symlinktree.Resource, name string) (volume.Volume, error) {
 	l := schema.Layout.Of(r).Get(t)
 	v, ok := l.Find(name)
 	if !ok && name != volume.First {
@@ -38,14 +37,14 @@ func VolumeNames(list []volume.Volume) (names []string) {
 }
 
 // withoutDisk returns the volumes for which host has no disk.
-func withoutDisk(t status.Tree, r symlinktree.Resource, host string) []volume.Volume {
+func withoutDisk(t symlinktree.Reader, r symlinktree.Resource, host string) []volume.Volume {
 	return slices.DeleteFunc(schema.Layout.Of(r).Get(t).Volumes(), func(v volume.Volume) bool {
 		return diskstate.VolumeDisk(t, r, host, v).Path != ""
 	})
 }
 
 // CheckAllDisks refuses unless host has a disk for each further volume.
-func CheckAllDisks(t status.Tree, r symlinktree.Resource, host string) error {
+func CheckAllDisks(t symlinktree.Reader, r symlinktree.Resource, host string) error {
 	if names := VolumeNames(withoutDisk(t, r, host)); len(names) > 0 {
 		return refusal.New(fmt.Sprintf("on %s: marsadm add-volume %s %s DISK", host, r, names[0]),
 			"%s has no disk for the volume %s", host, strings.Join(names, ", "))
@@ -54,7 +53,7 @@ func CheckAllDisks(t status.Tree, r symlinktree.Resource, host string) error {
 }
 
 // CheckDiskSize refuses a disk of have bytes that is smaller than its volume.
-func CheckDiskSize(t status.Tree, r symlinktree.Resource, a Disk, have int64) error {
+func CheckDiskSize(t symlinktree.Reader, r symlinktree.Resource, a Disk, have int64) error {
 	l := schema.Layout.Of(r).Get(t)
 	if size := l.SizeOf(a.Volume); have < size {
 		what := "the resource"
@@ -67,7 +66,7 @@ func CheckDiskSize(t status.Tree, r symlinktree.Resource, a Disk, have int64) er
 }
 
 // CheckGiveDisk refuses a disk of a secondary for an existing volume. A disk that marsd could never open can be replaced.
-func CheckGiveDisk(t status.Tree, r symlinktree.Resource, host string, v volume.Volume, a Disk) error {
+func CheckGiveDisk(t symlinktree.Reader, r symlinktree.Resource, host string, v volume.Volume, a Disk) error {
 	old := diskstate.VolumeDisk(t, r, host, v).Path
 	own := diskstate.Layout(t, r, host)
 	earlier, keeps := own.Find(v.Name)
@@ -90,10 +89,10 @@ func CheckGiveDisk(t status.Tree, r symlinktree.Resource, host string, v volume.
 				r, v.Name, r),
 			"%s has content of the volume %s, but the link to its disk is missing", host, v.Name)
 	}
-	if err := CheckConfirmed(t, r, host); err != nil {
+	if err := checkConfirmed(t, r, host); err != nil {
 		return err
 	}
-	if err := CheckKnowVolumes(t, host); err != nil {
+	if err := checkKnowVolumes(t, host); err != nil {
 		return err
 	}
 	return CheckDiskUse(t, r, host, a)
@@ -108,7 +107,7 @@ func PlanDisk(r symlinktree.Resource, host string, v volume.Volume, path string)
 }
 
 // HasDisk reports whether the volume of a exists, with the size in a if there is one, and host has that disk for it.
-func HasDisk(t status.Tree, r symlinktree.Resource, host string, a Disk) bool {
+func HasDisk(t symlinktree.Reader, r symlinktree.Resource, host string, a Disk) bool {
 	v, err := FindVolume(t, r, a.Volume)
 	return err == nil && diskstate.VolumeDisk(t, r, host, v).Path == a.Path && (a.Size == 0 || a.Size == v.Size)
 }

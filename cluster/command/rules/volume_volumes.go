@@ -16,13 +16,13 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package checks and plans the changes of the volumes of a resource: adding, removing and enlarging them,
-// and giving them disks. It does no I/O; package volumeops carries the plans out.
+// The code in volume*.go checks and plans the changes of the volumes of a resource: adding, removing and enlarging
+// them, and giving them disks. It does no I/O; package ops carries the plans out.
 
 // This file has the rules by which the primary adds and removes volumes.
 
-// CheckKnowVolumes refuses unless marsd has run on each host. After a migration, the kernel module can still run there.
-func CheckKnowVolumes(t status.Tree, hosts ...string) error {
+// checkKnowVolumes refuses unless marsd has run on each host. After a migration, the kernel module can still run there.
+func checkKnowVolumes(t symlinktree.Reader, hosts ...string) error {
 	older := slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return buildtag.HasVersion(t, h) })
 	if len(older) > 0 {
 		return refusal.New("start the present marsd there",
@@ -32,8 +32,8 @@ func CheckKnowVolumes(t status.Tree, hosts ...string) error {
 }
 
 // checkSteady refuses in the states in which the replicas do not follow one log of host.
-func checkSteady(t status.Tree, r symlinktree.Resource, host string) error {
-	if s := AwaitedSplit(t, r); s.Found {
+func checkSteady(t symlinktree.Reader, r symlinktree.Resource, host string) error {
+	if s := awaitedSplit(t, r); s.Found {
 		return refusal.New("resolve it first", "split brain of %s between %s and %s", r, s.Host1, s.Host2)
 	}
 	if schema.IsEmergency.Of(r, host).Get(t) || schema.HasEmergency.Of(r, host).Get(t) {
@@ -55,12 +55,12 @@ type LayoutInput struct {
 }
 
 // CheckAddVolume refuses unless the host can add a volume now. The pools may have a request for its disks.
-func CheckAddVolume(t status.Tree, in LayoutInput) error {
+func CheckAddVolume(t symlinktree.Reader, in LayoutInput) error {
 	return checkLayoutChange(t, in, exclusion.AddVolume)
 }
 
 // checkLayoutChange refuses unless the host can add or remove a volume now.
-func checkLayoutChange(t status.Tree, in LayoutInput, change exclusion.Kind) error {
+func checkLayoutChange(t symlinktree.Reader, in LayoutInput, change exclusion.Kind) error {
 	ownDisks := func(op exclusion.Operation) bool { return op.Host == "" && op.Volume == in.Name }
 	r, members := in.Res, status.Members(t, string(in.Res))
 	if !Serves(t, r, in.Host) {
@@ -68,13 +68,13 @@ func checkLayoutChange(t status.Tree, in LayoutInput, change exclusion.Kind) err
 			"only the actual primary can add or remove the volume %s; designated primary: %s",
 			in.Name, OrMissing(schema.Primary.Of(r).Get(t)))
 	}
-	if err := CheckKnowVolumes(t, members...); err != nil {
+	if err := checkKnowVolumes(t, members...); err != nil {
 		return err
 	}
 	if err := checkSteady(t, r, in.Host); err != nil {
 		return err
 	}
-	if err := CheckRunning(t, r, change, ownDisks); err != nil {
+	if err := checkRunning(t, r, change, ownDisks); err != nil {
 		return err
 	}
 	silent := slices.DeleteFunc(pool.AwaitedMembers(t, r), func(m string) bool { return !slices.Contains(in.Silent, m) })
@@ -86,7 +86,7 @@ func checkLayoutChange(t status.Tree, in LayoutInput, change exclusion.Kind) err
 }
 
 // NewLayout returns the layout with a new volume of size bytes, or refuses.
-func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (volume.Layout, error) {
+func NewLayout(t symlinktree.Reader, r symlinktree.Resource, name string, size int64) (volume.Layout, error) {
 	now := schema.Layout.Of(r).Get(t)
 	switch {
 	case now == nil:
@@ -97,7 +97,7 @@ func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (
 		return nil, refusal.New("remove a volume, or create another resource",
 			"it has %d volumes, and no resource can have more", volume.Max)
 	}
-	if err := CheckDeviceName(r, name); err != nil {
+	if err := checkDeviceName(r, name); err != nil {
 		return nil, err
 	}
 	for _, v := range now.Volumes() {
@@ -110,8 +110,8 @@ func NewLayout(t status.Tree, r symlinktree.Resource, name string, size int64) (
 	return next, CheckLayoutText(next)
 }
 
-// CheckDeviceName refuses a new volume whose name is too long for the paths of its sockets.
-func CheckDeviceName(r symlinktree.Resource, name string) error {
+// checkDeviceName refuses a new volume whose name is too long for the paths of its sockets.
+func checkDeviceName(r symlinktree.Resource, name string) error {
 	if device := volume.DeviceName(r, name); len(device) > symlinktree.MaxName {
 		return refusal.New("choose a shorter name", "%s has more than %d characters", device, symlinktree.MaxName)
 	}
@@ -134,7 +134,7 @@ func CheckLayoutText(l volume.Layout) error {
 
 // PlanForgetDisks deletes the links of the other members that could apply to a new volume. An interrupted command can
 // have left them, also on an unreachable member, and they would declare a disk equal that is not.
-func PlanForgetDisks(t status.Tree, in LayoutInput) (batch []change.Op, err error) {
+func PlanForgetDisks(t symlinktree.Reader, in LayoutInput) (batch []change.Op, err error) {
 	start := schema.Size.Of(in.Res).Get(t)
 	for _, m := range status.Members(t, string(in.Res)) {
 		link, silent := schema.VolumeDisk.Of(in.Res, m, in.Name), slices.Contains(in.Silent, m)
@@ -151,7 +151,7 @@ func PlanForgetDisks(t status.Tree, in LayoutInput) (batch []change.Op, err erro
 }
 
 // PlanEqualDisk declares that a disk of host has the content with which a new volume begins.
-func PlanEqualDisk(t status.Tree, r symlinktree.Resource, host, name, path string) change.Op {
+func PlanEqualDisk(t symlinktree.Reader, r symlinktree.Resource, host, name, path string) change.Op {
 	return change.Set(schema.VolumeDisk.Of(r, host, name).To(schema.DiskOfVolume{Start: schema.Size.Of(r).Get(t), Equal: true, Path: path}))
 }
 
@@ -164,7 +164,7 @@ func BlockSizeLink(r symlinktree.Resource, name string) *schema.Link[int64] {
 }
 
 // CheckRemoveVolume refuses to remove a volume that is being read or written. --force does not override this.
-func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
+func CheckRemoveVolume(t symlinktree.Reader, in LayoutInput) error {
 	if err := checkLayoutChange(t, in, exclusion.RemoveVolume); err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func CheckRemoveVolume(t status.Tree, in LayoutInput) error {
 
 // PlanForgetVolume deletes the links that are not needed after the removal of a volume. A secondary needs its link until
 // its replay has reached the removal, so that one stays. It never applies to a later volume.
-func PlanForgetVolume(t status.Tree, r symlinktree.Resource, host, name string) []change.Op {
+func PlanForgetVolume(t symlinktree.Reader, r symlinktree.Resource, host, name string) []change.Op {
 	paths := append(service.VolumePaths(r, name), schema.VolumeDisk.Of(r, host, name).Path, schema.VolumeBlockSize.Of(r, name).Path)
 	return DeleteAll(t, paths...)
 }

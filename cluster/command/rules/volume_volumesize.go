@@ -8,14 +8,13 @@ import (
 	"mars/cluster/model/exclusion"
 	"mars/cluster/model/pool"
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/symlinktree"
 )
 
 // DiskSizeOf returns the size that host has published for the disk of a volume, in bytes; 0 if it has published none.
-func DiskSizeOf(t status.Tree, r symlinktree.Resource, host, name string) int64 {
+func DiskSizeOf(t symlinktree.Reader, r symlinktree.Resource, host, name string) int64 {
 	if name == volume.First {
 		return schema.DiskSize.Of(r, host).Get(t)
 	}
@@ -23,7 +22,7 @@ func DiskSizeOf(t status.Tree, r symlinktree.Resource, host, name string) int64 
 }
 
 // GrowingLayout returns the layout of a resize that the primary has not carried out yet; nil if there is none.
-func GrowingLayout(t status.Tree, r symlinktree.Resource) volume.Layout {
+func GrowingLayout(t symlinktree.Reader, r symlinktree.Resource) volume.Layout {
 	now := schema.Layout.Of(r)
 	if order := schema.Pending(t, schema.GrowToLayout.Of(r), now); order.Size() > now.Get(t).Size() {
 		return order
@@ -32,9 +31,9 @@ func GrowingLayout(t status.Tree, r symlinktree.Resource) volume.Layout {
 }
 
 // checkGrowable refuses a resize while the volumes change, while another volume grows, or while a member lacks a volume.
-func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) error {
+func checkGrowable(t symlinktree.Reader, r symlinktree.Resource, host, name string) error {
 	l := schema.Layout.Of(r).Get(t)
-	if err := CheckRunning(t, r, exclusion.Resize, nil); err != nil || l.IsPlain() {
+	if err := checkRunning(t, r, exclusion.Resize, nil); err != nil || l.IsPlain() {
 		return err
 	}
 	for _, v := range GrowingLayout(t, r).Volumes() {
@@ -58,19 +57,19 @@ func checkGrowable(t status.Tree, r symlinktree.Resource, host, name string) err
 		}
 		if NeedsCopy(t, r, m) {
 			return refusal.New(fmt.Sprintf("wait until it is copied: marsadm view %s", r), "%s lacks %s", m,
-				cmp.Or(DeviceNames(r, diskstate.Lacks(t, r, m)), "a part of the volumes"))
+				cmp.Or(deviceNames(r, diskstate.Lacks(t, r, m)), "a part of the volumes"))
 		}
 	}
 	return nil
 }
 
 // NeedsCopy reports whether host lacks a volume, or a part of one.
-func NeedsCopy(t status.Tree, r symlinktree.Resource, host string) bool {
+func NeedsCopy(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return len(diskstate.Lacks(t, r, host)) > 0 || NeedsSync(t, r, host)
 }
 
 // DataSize returns the size of all volumes together, in bytes.
-func DataSize(t status.Tree, r symlinktree.Resource) (size int64) {
+func DataSize(t symlinktree.Reader, r symlinktree.Resource) (size int64) {
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
 		size += v.Size
 	}

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"mars/cluster/model/refusal"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/linux"
 )
 
@@ -91,10 +91,10 @@ func (r *run) inspectVolume(ctx context.Context) (string, error) {
 		return "format " + path + ", which an earlier setup has created, if it is empty", nil
 	case size > free || size < minRootSize:
 		return "", refusal.NoSpace.New("make room, or give another --log-size of at least 64M",
-			"%s cannot have %s: %s are free", path, status.SizeText(size), status.SizeText(free))
+			"%s cannot have %s: %s are free", path, wording.SizeText(size), wording.SizeText(free))
 	default:
 		return fmt.Sprintf("create and format %s with %s (%s), for %.1f hours of logs at 1 MiB/s",
-			path, status.SizeText(size), reason, float64(size>>20)/3600), nil
+			path, wording.SizeText(size), reason, float64(size>>20)/3600), nil
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mars/internal/format/input"
+	"mars/internal/sys/linux"
 )
 
 // By default LVM reads all block devices. Those of marsd can be paused, and can have volume groups of guests with any
@@ -69,9 +70,9 @@ func servedDevices() (names []string) {
 	disks, _ := os.ReadDir("/sys/block")
 	for _, d := range disks {
 		mark, _ := os.ReadFile("/sys/block/" + d.Name() + "/backend")
-		file, _ := os.ReadFile("/sys/block/" + d.Name() + "/loop/backing_file")
+		file := linux.BlockDevice("/sys/block/" + d.Name()).BackingFile()
 		_, noUblk := os.Stat("/dev/.mars-" + d.Name())
-		if strings.Count(string(mark), "/") == 1 || filepath.Base(filepath.Dir(filepath.Dir(string(file)))) == "fuse" || noUblk == nil {
+		if strings.Count(string(mark), "/") == 1 || filepath.Base(filepath.Dir(filepath.Dir(file))) == "fuse" || noUblk == nil {
 			names = append(names, d.Name())
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"mars/transport"
 )
 
-// This part of the package keeps strangers and impostors out of the cluster. It authenticates each peer by its node key, and pins
-// the key of a node when that node joins.
+// The code in auth*.go keeps strangers and impostors out of the cluster. It authenticates each peer by its node key,
+// and pins the key of a node when that node joins.
 //
 // A full node needs the cluster secret and the key that is pinned for its name. A backup node has only its key. A new
 // node joins with the token of an invitation (invitation.go), or with the secret if the cluster does not require
@@ -34,8 +34,8 @@ type Authenticator struct {
 	redeeming sync.Mutex
 }
 
-// ErrTokenRequired refuses a node that has only the secret of a cluster that requires a token.
-var ErrTokenRequired = fmt.Errorf("%w: this cluster admits only invited nodes; on a member: marsadm invite NODE", fs.ErrPermission)
+// errTokenRequired refuses a node that has only the secret of a cluster that requires a token.
+var errTokenRequired = fmt.Errorf("%w: this cluster admits only invited nodes; on a member: marsadm invite NODE", fs.ErrPermission)
 
 // Knows reports whether the key of a node is pinned, or the node is invited.
 func (g *Authenticator) Knows(c transport.Credential) bool {
@@ -60,7 +60,7 @@ func (g *Authenticator) Admit(c transport.Credential) error {
 	case inCluster && pinned != "":
 		return &transport.KeyError{Credential: c}
 	case !inCluster && schema.TokenRequired.Get(s):
-		return ErrTokenRequired
+		return errTokenRequired
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (g *Authenticator) Join(c transport.Credential, proves bool) error {
 	case pinned.V == schema.NodeKey{Key: c.Key}:
 		return nil
 	case !c.Certified || schema.TokenRequired.Get(g.Tree):
-		return ErrTokenRequired
+		return errTokenRequired
 	case proves:
 		return g.pin(c.Node, c.Key)
 	case pinned.State != schema.Missing:

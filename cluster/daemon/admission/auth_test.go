@@ -56,9 +56,9 @@ func TestAdmit(t *testing.T) {
 		{"old", wrong, false, false, transport.ErrSecret},
 		{"revoked", wrong, true, false, transport.ErrKey},
 		{"left", right, true, true, nil}, // it learns that it is out
-		{"left", wrong, true, true, ErrTokenRequired},
+		{"left", wrong, true, true, errTokenRequired},
 		{"new", wrong, true, false, nil},
-		{"new", wrong, true, true, ErrTokenRequired},
+		{"new", wrong, true, true, errTokenRequired},
 		{"new", right, false, false, transport.ErrSecret}, // the backup node under another name
 	} {
 		set(schema.TokenRequired.To(c.tokenNeeded))

@@ -18,7 +18,7 @@ import (
 	"mars/transport"
 )
 
-// This part of the package follows changes of the cluster secret.
+// This file follows changes of the cluster secret.
 //
 // A cluster changes its secret without an outage: marsadm rotate-secret puts the new one into the file as a second
 // line, and the operator copies that file to all nodes. Both secrets admit peers until every node has the new one and

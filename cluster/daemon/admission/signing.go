@@ -12,8 +12,9 @@ import (
 	"mars/transport"
 )
 
-// This part of the package lets a node trust links that reach it through a relay. It signs the links of this node, and keeps the
-// signatures of other nodes so that it can pass their links on. One signature covers the links that are sent together.
+// The code in signing*.go lets a node trust links that reach it through a relay. It signs the links of this node, and
+// keeps the signatures of other nodes so that it can pass their links on. One signature covers the links that are sent
+// together.
 //
 // # Guarantees
 //

@@ -23,6 +23,23 @@ import (
 )
 
 // follower is the goroutine that writes the continuous archive, by following the retained log.
+//
+// The archive is a chain of states. Log objects lead from one state to the next, and some states also have an image,
+// so that a restore need not replay everything. The embedded writer remembers where the chain stands: Tip is its newest
+// state, Cursor the place of that state in the recovery window, Step the last complete image, and Pending the image
+// that is being uploaded. Each call of step does a small part of one of three stages:
+//
+//  1. Following. advance stores the writes after Cursor as a log object, and moves Tip. This is the usual stage.
+//  2. Imaging. When an image is due, beginAt anchors a base snapshot, and makes it Pending. storePart uploads it piece
+//     by piece, in turns with the log objects, so that a large image does not delay new writes.
+//  3. Bridging. The retained log can have a gap: the archive is new, or a resync, a resize or a rollback came between.
+//     No log object can cross it. So bridge begins an image after the gap, and Pending.Gap stops stage 1 until that
+//     image is complete.
+//
+// bridge takes the first base snapshot after the gap, which keeps the gap short. It skips those that the chain has
+// passed already, and those that are not fit for an image. A base snapshot does not record its volumes, so its image
+// gets the present layout. If a volume was removed since the snapshot, that image would silently lack it. So bridge
+// notes in removed and doubtful which snapshots existed when it learned of a removal, and does not use them to cross it.
 type follower struct {
 	cancel   context.CancelFunc
 	done     chan struct{}

@@ -16,14 +16,14 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package applies the retention and backup policy of a resource to a replica, as package policy has chosen.
-// So the settings continue when members come and go. It has no goroutine, and a timer only while a member is
-// unreachable or about to begin.
+// This file applies the retention and backup policy of a resource to a replica, as package policy has chosen. So the
+// settings continue when members come and go. It has no goroutine, and a timer only while a member is unreachable or
+// about to begin.
 
 // PolicyController brings the retention and the archive of one resource to their desired state. It belongs to the goroutine
 // of the worker.
 type PolicyController struct {
-	*replica.Local
+	*replica.Replica
 	Storage  *snapshots.Storage
 	Archiver *Archiver
 	Silences func() map[string]status.Silence

@@ -21,25 +21,26 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides whether a disk still has the data that this node has written, and reports its I/O errors.
+// The code in check*.go decides whether a disk still has the data that this node has written, and reports its I/O
+// errors.
 //
 // While marsd does not have a disk open, it can be exchanged, restored from a snapshot or written by other programs.
 // Its content then does not belong to the position of this node. So marsd compares samples with the fingerprint
-// (device.Evidence) before it uses a disk. A disk that differs may be in other use. It stays closed: it is not served,
+// (device.Fingerprint) before it uses a disk. A disk that differs may be in other use. It stays closed: it is not served,
 // not a source of a resync, and not overwritten. The same holds for a disk in which a scrub has proven an edit.
 
 // Checker checks the disk of a resource before each use, and remembers the result.
 type Checker struct {
-	*replica.Local
+	*replica.Replica
 	other   *plan.OtherDisk // see plan.Facts.OtherDisk
 	adopted atomic.Bool     // it differs, the administrator has accepted it, and other members do not know that yet
 	fault   diskFault
 }
 
 // NewChecker returns the Checker of a resource. It continues to report the I/O error that an earlier marsd has published.
-func NewChecker(r *replica.Local, messages message.Board) *Checker {
+func NewChecker(r *replica.Replica, messages message.Board) *Checker {
 	last := messages.Current(message.KeyDisk)
-	return &Checker{Local: r, fault: diskFault{msg: last.Message, at: last.Lamport}}
+	return &Checker{Replica: r, fault: diskFault{msg: last.Message, at: last.Lamport}}
 }
 
 // NoteRefused stores the result of a Check that has failed.
@@ -64,7 +65,7 @@ var ErrOtherDisk = errors.New("not the disk that this node has written")
 // decided to use it.
 func (d *Checker) Check(
 	s *symlinktree.Snapshot, in plan.MemberState, disk *device.Disk,
-) (e *device.Evidence, other *plan.OtherDisk, adopted bool, err error) {
+) (e *device.Fingerprint, other *plan.OtherDisk, adopted bool, err error) {
 	at := in.DiskPosition()
 	e = device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), at, in.Pos.End())
 	if other, err := d.checkEdit(s, in); err != nil {
@@ -120,7 +121,7 @@ func (d *Checker) CheckClosed(in *plan.MemberState) error {
 		return err
 	}
 	if s := d.Links(); diskstate.HasVolumes(s, d.Res, d.Node) {
-		if _, err := OpenVolumes(d.Local, s, disk, diskstate.Layout(s, d.Res, d.Node)); err != nil {
+		if _, err := OpenVolumes(d.Replica, s, disk, diskstate.Layout(s, d.Res, d.Node)); err != nil {
 			return errors.Join(err, disk.Close())
 		}
 	}

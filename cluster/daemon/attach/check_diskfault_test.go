@@ -20,7 +20,7 @@ func TestDiskFaultIsRecent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := &Checker{Local: &replica.Local{Replica: &replica.Replica{Node: "a", Res: "r0", Tree: tree}}}
+		d := &Checker{Replica: &replica.Replica{Node: "a", Res: "r0", Tree: tree}}
 		msgs := make(message.Set)
 		for i := range 30 {
 			d.ReportFault(tree.Snapshot(), msgs, device.Status{LastFault: &device.DiskFault{Err: fmt.Errorf("error %d;", i), At: time.Now()}})

@@ -24,7 +24,7 @@ func (d *Checker) OpenWithoutEngine(s *symlinktree.Snapshot, in plan.MemberState
 		l = l.Pad(present.Size()) // the samples of later volumes must not be read from the rest of the first disk
 	}
 	if !l.IsPlain() {
-		err = OpenAllVolumes(d.Local, s, disk, l)
+		err = openAllVolumes(d.Replica, s, disk, l)
 	}
 	replaced = d.ContentReplaced(s, in)
 	switch {

@@ -21,12 +21,12 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package is the part of marsd that grows a replica, and adds and removes its volumes.
+// The code in resize*.go is the part of marsd that grows a replica, and adds and removes its volumes.
 
 // Resizer gives the disks and the engine of a replica the size and the volumes of the resource.
 type Resizer struct {
 	replica.NopPart
-	*replica.Local
+	*replica.Replica
 	Devices   *export.DeviceSet
 	Syncer    *resync.Syncer
 	Snapshots *snapshot.Store
@@ -108,7 +108,7 @@ func (rs *Resizer) Resize(ctx context.Context, size int64) (apply func()) {
 	var err error
 	if have := eng.DiskSize(); have < size {
 		err = fmt.Errorf("resize resource %s to %d: disk %s has %d bytes: %w; grow it first",
-			rs.Res, size, rs.Intent().Disk, have, device.ErrTooSmall)
+			rs.Res, size, rs.MemberState().Disk, have, device.ErrTooSmall)
 	} else {
 		err = rs.atOnePosition(ctx, volume.Plain(size), func() error {
 			if err := rs.RecordLayout(volume.Plain(size)); err != nil {
@@ -166,7 +166,7 @@ func (rs *Resizer) MarkZeroed(size int64) error {
 // MarkTailSynced declares that this node has all of a device that has grown, as marsadm resize --keep-content does on
 // the node where it runs. Members that have declared the same compare the new part: see plan.InvalidateTail.
 func (rs *Resizer) MarkTailSynced(size int64) error {
-	from, note := rs.Intent().Synced, schema.Faked.Of(rs.Res, rs.Node)
+	from, note := rs.MemberState().Synced, schema.Faked.Of(rs.Res, rs.Node)
 	rs.Log.Info("this node is primary: the new part of the device counts as synced", "from", from, "size", size)
 	if err := rs.Tree.Touch(note.To(diskstate.DeclareSize(note.Get(rs.Links()), from))); err != nil {
 		return err

@@ -67,7 +67,7 @@ func (rs *Resizer) changeLayout(next volume.Layout, a plan.Reshape) (problems ma
 	if a.Leads {
 		needed = next.Size()
 	}
-	disks, err := openVolumeDisks(rs.Local, s, closed, needed)
+	disks, err := openVolumeDisks(rs.Replica, s, closed, needed)
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func (d volumeDisks) close() (err error) {
 
 // openVolumeDisks opens the disks of further volumes. It fails if a volume that begins before the address needed has no
 // disk that can be used. Later volumes may do without.
-func openVolumeDisks(r *replica.Local, s *symlinktree.Snapshot, volumes []volume.Volume, needed int64) (volumeDisks, error) {
+func openVolumeDisks(r *replica.Replica, s *symlinktree.Snapshot, volumes []volume.Volume, needed int64) (volumeDisks, error) {
 	disks := volumeDisks{make(map[string]*device.Disk), make(map[string]string)}
 	for _, v := range volumes {
 		path := diskstate.VolumeDisk(s, r.Res, r.Node, v).Path
@@ -52,7 +52,7 @@ func openVolumeDisks(r *replica.Local, s *symlinktree.Snapshot, volumes []volume
 	return disks, nil
 }
 
-func openVolumeDisk(r *replica.Local, v volume.Volume, path string) (*device.Disk, error) {
+func openVolumeDisk(r *replica.Replica, v volume.Volume, path string) (*device.Disk, error) {
 	if path == "" {
 		return nil, fmt.Errorf("the link %s names no disk for it", schema.VolumeDisk.Of(r.Res, r.Node, v.Name).Path)
 	}
@@ -71,17 +71,17 @@ func openVolumeDisk(r *replica.Local, v volume.Volume, path string) (*device.Dis
 }
 
 // OpenVolumes adds the disks of the further volumes to the first one. It needs those that have content.
-func OpenVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout) (problems map[string]string, err error) {
+func OpenVolumes(r *replica.Replica, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout) (problems map[string]string, err error) {
 	return openVolumes(r, s, first, l, schema.SyncStatus.Of(r.Res, r.Node).Get(s))
 }
 
-// OpenAllVolumes adds the disks of the further volumes to the first one, and fails unless each volume has its disk.
-func OpenAllVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout) error {
+// openAllVolumes adds the disks of the further volumes to the first one, and fails unless each volume has its disk.
+func openAllVolumes(r *replica.Replica, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout) error {
 	_, err := openVolumes(r, s, first, l, l.Size())
 	return err
 }
 
-func openVolumes(r *replica.Local, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout, needed int64) (map[string]string, error) {
+func openVolumes(r *replica.Replica, s *symlinktree.Snapshot, first *device.Disk, l volume.Layout, needed int64) (map[string]string, error) {
 	disks, err := openVolumeDisks(r, s, l.Volumes()[1:], needed)
 	if err != nil {
 		return nil, err

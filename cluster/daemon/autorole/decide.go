@@ -11,7 +11,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This file collects the facts for package recordplan, and carries out its plan. Service.mu is held in all its functions.
+// This file collects the facts for package plan, and carries out its plan. Service.mu is held in all its functions.
 
 // waited reports whether this node, which holds the primary role in the record, has waited until the previous primary
 // has stopped serving.

@@ -14,23 +14,23 @@ import (
 	"mars/logfile"
 )
 
-// This part of the package is the protocol by which two members detect each other's failure, for all their resources together.
-// It touches no disk, so a hanging disk does not delay it.
+// This file is the protocol by which two members detect each other's failure, for all their resources together. It
+// touches no disk, so a hanging disk does not delay it.
 //
 // A node sends heartbeats on a connection that it has opened. The peer answers each one with a lease grant, and sends
 // the reports that have changed, at first all of them. Each message is one line of JSON.
 
 const (
-	// BeaconInterval is the time between two heartbeats.
-	BeaconInterval = 500 * time.Millisecond
-	// BeaconSilence is the time without a message after which a connection is closed.
-	BeaconSilence = 3 * time.Second
+	// beaconInterval is the time between two heartbeats.
+	beaconInterval = 500 * time.Millisecond
+	// beaconSilence is the time without a message after which a connection is closed.
+	beaconSilence = 3 * time.Second
 
 	maxMessage = 16 << 20
 )
 
-// Beacon is a heartbeat.
-type Beacon struct {
+// beacon is a heartbeat.
+type beacon struct {
 	Group     int64 `json:"group,string"`
 	Restarts  bool  `json:"restarts,omitempty"`   // marsd shuts down cleanly, and the next one follows
 	ShutsDown bool  `json:"shuts_down,omitempty"` // the machine shuts down cleanly. It overrides Restarts
@@ -39,8 +39,8 @@ type Beacon struct {
 	Unsent map[string]logfile.Position `json:"unsent,omitempty"`
 }
 
-// BeaconReport is the state of a member in one resource. It is zero when the membership has ended.
-type BeaconReport struct {
+// beaconReport is the state of a member in one resource. It is zero when the membership has ended.
+type beaconReport struct {
 	Term     uint64               `json:"term"` // of the role record that the member knows
 	Version  uint64               `json:"version"`
 	Instance uint64               `json:"instance,string"` // see schema.Standby; 0: the disk is closed
@@ -55,25 +55,25 @@ type BeaconReport struct {
 	ChangesLog bool `json:"changes_log,omitempty"`
 }
 
-// BeaconReports has reports by the key of their role record.
-type BeaconReports map[string]BeaconReport
+// beaconReports has reports by the key of their role record.
+type beaconReports map[string]beaconReport
 
 type reply struct {
 	Promise bool          `json:"promise,omitempty"` // it answers the last heartbeat
-	Reports BeaconReports `json:"reports,omitempty"`
+	Reports beaconReports `json:"reports,omitempty"`
 }
 
-// BeaconSender is the side that sends heartbeats.
-type BeaconSender struct {
-	Next  func() (b Beacon, now time.Time)
+// beaconSender is the side that sends heartbeats.
+type beaconSender struct {
+	Next  func() (b beacon, now time.Time)
 	Hurry <-chan struct{} // the next heartbeat is due at once
 	// Take gets each reply. For a lease grant, sent is the time from Next; otherwise it is zero.
-	Take func(changed BeaconReports, sent time.Time)
+	Take func(changed beaconReports, sent time.Time)
 }
 
 // Run sends heartbeats until the connection fails, and closes it. Each heartbeat waits for the answer to the last one,
 // so a node that receives nothing also stops sending.
-func (s BeaconSender) Run(conn io.ReadWriteCloser) error {
+func (s beaconSender) Run(conn io.ReadWriteCloser) error {
 	open := make(chan time.Time, 1)
 	answered := make(chan struct{}, 1)
 	ended := make(chan struct{})
@@ -85,14 +85,14 @@ func (s BeaconSender) Run(conn io.ReadWriteCloser) error {
 		defer conn.Close()
 		for out := json.NewEncoder(conn); ; {
 			b, now := s.Next()
-			due := time.After(BeaconInterval)
+			due := time.After(beaconInterval)
 			open <- now
 			if out.Encode(b) != nil {
 				return
 			}
 			select {
 			case <-answered:
-			case <-time.After(BeaconSilence):
+			case <-time.After(beaconSilence):
 				return
 			case <-ended:
 				return
@@ -119,22 +119,22 @@ func (s BeaconSender) Run(conn io.ReadWriteCloser) error {
 	})
 }
 
-// BeaconResponder is the side that answers heartbeats with lease grants.
-type BeaconResponder struct {
-	Hear    func(Beacon) error   // runs before the lease grant; an error ends the connection instead
-	Changed func() BeaconReports // since the last call
+// beaconResponder is the side that answers heartbeats with lease grants.
+type beaconResponder struct {
+	Hear    func(beacon) error   // runs before the lease grant; an error ends the connection instead
+	Changed func() beaconReports // since the last call
 	Hurry   <-chan struct{}      // the changed reports must not wait for a heartbeat
 }
 
 // Run answers heartbeats until the connection fails or times out, and closes it.
-func (r BeaconResponder) Run(conn io.ReadWriteCloser) (err error) {
+func (r beaconResponder) Run(conn io.ReadWriteCloser) (err error) {
 	heard, ended := make(chan struct{}, 1), make(chan struct{})
 	go func() {
 		defer close(ended)
-		silent := time.AfterFunc(2*BeaconSilence, func() { conn.Close() })
+		silent := time.AfterFunc(2*beaconSilence, func() { conn.Close() })
 		defer silent.Stop()
-		err = receive(conn, func(b Beacon) error {
-			silent.Reset(2 * BeaconSilence)
+		err = receive(conn, func(b beacon) error {
+			silent.Reset(2 * beaconSilence)
 			if err := r.Hear(b); err != nil {
 				return err
 			}

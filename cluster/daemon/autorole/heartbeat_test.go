@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-func next() (Beacon, time.Time) { return Beacon{Group: 7}, time.Now() }
+func next() (beacon, time.Time) { return beacon{Group: 7}, time.Now() }
 
 // A lease grant counts from the sending of its heartbeat, and has the reports from after its arrival.
 func TestLeaseGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		var heard, promises uint64
-		go BeaconResponder{
-			Hear: func(Beacon) error {
+		go beaconResponder{
+			Hear: func(beacon) error {
 				time.Sleep(time.Second)
 				heard++
 				if heard > 3 {
@@ -26,9 +26,9 @@ func TestLeaseGrant(t *testing.T) {
 				}
 				return nil
 			},
-			Changed: func() BeaconReports { return BeaconReports{"r": {Term: heard}} },
+			Changed: func() beaconReports { return beaconReports{"r": {Term: heard}} },
 		}.Run(far)
-		_ = BeaconSender{Next: next, Take: func(changed BeaconReports, sent time.Time) {
+		_ = beaconSender{Next: next, Take: func(changed beaconReports, sent time.Time) {
 			promises++
 			if time.Since(sent) != time.Second || changed["r"].Term != promises {
 				t.Errorf("promise %d is %v old, with %v", promises, time.Since(sent), changed)
@@ -44,8 +44,8 @@ func TestSenderWithoutRepliesFallsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		began := time.Now()
-		go BeaconSender{Next: next}.Run(near)
-		if sent, _ := io.ReadAll(far); bytes.Count(sent, []byte("\n")) != 1 || time.Since(began) != BeaconSilence {
+		go beaconSender{Next: next}.Run(near)
+		if sent, _ := io.ReadAll(far); bytes.Count(sent, []byte("\n")) != 1 || time.Since(began) != beaconSilence {
 			t.Errorf("it has sent %q, and closed after %v", sent, time.Since(began))
 		}
 	})
@@ -64,7 +64,7 @@ func FuzzReplies(f *testing.F) {
 				_, _ = far.Write(replies)
 			}()
 			promises := 0
-			err := BeaconSender{Next: next, Take: func(_ BeaconReports, sent time.Time) {
+			err := beaconSender{Next: next, Take: func(_ beaconReports, sent time.Time) {
 				if !sent.IsZero() {
 					promises++
 				}

@@ -12,8 +12,8 @@ import (
 
 // restingEnd returns the position up to which the logs have all writes of a node that was primary last, and is not
 // logging now. It needs no disk. The result is zero unless the links and the files prove that position.
-func (p *Part) restingEnd(s *symlinktree.Snapshot, f *plan.Input) logfile.Position {
-	mayGrow := f.Mode == plan.ModeLogging || f.Parts.Step.Promotes
+func (p *Part) restingEnd(s *symlinktree.Snapshot, f *plan.Facts) logfile.Position {
+	mayGrow := f.Mode == plan.ModeLogging || f.Step.Promotes
 	mayHaveForgotten := f.Unconfirmed || !f.Heard || f.Restored != symlinktree.Replay{} || f.Damage != nil
 	if mayGrow || mayHaveForgotten || len(f.Logs) == 0 || p.isUnfinished(s) {
 		return logfile.Position{}

@@ -55,7 +55,7 @@ type trouble struct {
 }
 
 // observe reads the facts of a round. The goroutine of the worker is the only one that changes p.seen, so it needs no lock.
-func (p *Part) observe(s *symlinktree.Snapshot, f *plan.Input, step plan.StepFacts, r schema.RoleRecord) observation {
+func (p *Part) observe(s *symlinktree.Snapshot, f *plan.Facts, step plan.StepFacts, r schema.RoleRecord) observation {
 	last, own := &p.seen, schema.Role.Of(p.Res, p.Node).Get(s)
 	o := observation{RecordTreeState: p.readTreeState(s, r), group: max(schema.Voters.Get(s).ID, own.Group), at: p.service.now(), published: own, engine: p.Engine()}
 	var st device.Status
@@ -95,7 +95,7 @@ func (p *Part) observe(s *symlinktree.Snapshot, f *plan.Input, step plan.StepFac
 }
 
 // observeTrouble adds what keeps a designated member from serving, and since when.
-func (p *Part) observeTrouble(o *observation, s *symlinktree.Snapshot, f *plan.Input, st device.Status) {
+func (p *Part) observeTrouble(o *observation, s *symlinktree.Snapshot, f *plan.Facts, st device.Status) {
 	last := &p.seen
 	o.logFailed = last.logFailed
 	if st.Mode == device.LogFailed {
@@ -104,7 +104,7 @@ func (p *Part) observeTrouble(o *observation, s *symlinktree.Snapshot, f *plan.I
 		st.Mode = device.LogFailed // the log that replaces it has yet to take a write
 	}
 	if o.Primary == p.Node && !f.Closing && schema.Attach.Of(p.Res, p.Node).Get(s) {
-		o.trouble = troubleOf(f, f.Parts.Step, &st, o.usable)
+		o.trouble = troubleOf(f, f.Step, &st, o.usable)
 	}
 	o.trouble.since = last.trouble.since
 	if o.trouble != last.trouble {
@@ -147,7 +147,7 @@ func (p *Part) readTreeState(s *symlinktree.Snapshot, r schema.RoleRecord) plan.
 const maxReason = 160
 
 // checkFit returns why this member could not replace the holder; "" if it could.
-func (p *Part) checkFit(s *symlinktree.Snapshot, f *plan.Input, holder string) string {
+func (p *Part) checkFit(s *symlinktree.Snapshot, f *plan.Facts, holder string) string {
 	if f.Mode == plan.ModeLogging && !f.Closing && !f.Unconfirmed {
 		return "it is still primary"
 	}
@@ -161,7 +161,7 @@ func (p *Part) checkFit(s *symlinktree.Snapshot, f *plan.Input, holder string) s
 }
 
 // ownState returns the state of this member with the facts of this round, which its links show only afterwards.
-func (p *Part) ownState(s *symlinktree.Snapshot, f *plan.Input, holder string) member.State {
+func (p *Part) ownState(s *symlinktree.Snapshot, f *plan.Facts, holder string) member.State {
 	state := member.In(s, p.Res).Following(cmp.Or(holder, p.Node)).State(p.Node)
 	closed := f.Mode == plan.ModeDetached
 	replayStopped := f.Damaged != "" || f.Tainted || !f.Unsynced.IsZero()
@@ -192,7 +192,7 @@ func standbyRanks(s *symlinktree.Snapshot, r symlinktree.Resource) map[string]me
 }
 
 // troubleOf returns the trouble of a designated member, without its time.
-func troubleOf(f *plan.Input, step plan.StepFacts, st *device.Status, usable bool) trouble {
+func troubleOf(f *plan.Facts, step plan.StepFacts, st *device.Status, usable bool) trouble {
 	logging := f.Mode == plan.ModeLogging
 	switch {
 	case st.DiskFailure != nil, f.Unconfirmed, f.Mode == plan.ModeDetached && step.Failed != "", !logging && !usable && f.Busy == "":

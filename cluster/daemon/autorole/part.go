@@ -18,7 +18,7 @@ import (
 
 // PartConfig connects a Part with the worker of its resource.
 type PartConfig struct {
-	*replica.Local
+	*replica.Replica
 	ID        func() int64            // of the resource
 	HasDevice func() bool             // there is a device that belongs to the primary role, and not to an attachment
 	Apply     func([]change.Op) error // changes links durably
@@ -57,13 +57,13 @@ func (p *Part) Active() bool { return p.active.Load() }
 func (p *Part) Busy() bool { return p.seen.ClaimStamp != 0 || p.seen.trouble.cause != "" || p.sendsLog }
 
 // Collect adds the facts that follow from the role record.
-func (p *Part) Collect(s *symlinktree.Snapshot, f *plan.Input) {
+func (p *Part) Collect(s *symlinktree.Snapshot, f *plan.Facts) {
 	p.withdrawn = false
 	p.sendsLog = false
 	if p.key == "" && !schema.Voters.Exists(s) && !schema.Role.Of(p.Res, p.Node).Exists(s) {
 		return
 	}
-	step := f.Parts.Step
+	step := f.Step
 	serves := f.Mode == plan.ModeLogging || step.Promotes || p.HasDevice()
 	r := p.follow(s, keyOf(p.Res, p.ID()), serves)
 	if p.key == "" {
@@ -89,7 +89,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *plan.Input) {
 	}
 	facts := p.failoverFacts()
 	p.collected = facts
-	f.Parts.Failover = &facts
+	f.Failover = &facts
 	f.Deposed = p.deposed
 }
 
@@ -174,7 +174,7 @@ func (p *Part) register(key string) {
 func (p *Part) unregister() {
 	if p.service.parts[p.key] == p {
 		delete(p.service.parts, p.key)
-		p.service.group.send(p.key, BeaconReport{}, func(string) bool { return true })
+		p.service.group.send(p.key, beaconReport{}, func(string) bool { return true })
 	}
 }
 
@@ -212,7 +212,7 @@ func (p *Part) Stored(at logfile.Position) {
 	}
 }
 
-// Execute carries out the actions of package autoplan. None of them is a transition. It also leaves a transition to the
+// Execute carries out the actions of package plan. None of them is a transition. It also leaves a transition to the
 // next round if the permission for it has ended since the plan.
 func (p *Part) Execute(s *symlinktree.Snapshot, a plan.Action) (_ replica.Transition, handled bool) {
 	switch a := a.(type) {

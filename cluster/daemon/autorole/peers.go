@@ -16,9 +16,9 @@ const reportDelay = 100 * time.Millisecond
 // peer is what a node knows of another one.
 type peer struct {
 	heard     time.Time // when this node has last granted a lease to the peer. The start of marsd counts as a grant
-	heartbeat Beacon    // the last one
+	heartbeat beacon    // the last one
 	answered  time.Time // when this node has sent the last heartbeat that the peer has answered
-	reports   BeaconReports
+	reports   beaconReports
 	reported  time.Time          // when a report has last changed
 	hurry     chan struct{}      // makes the next heartbeat go out at once
 	cancel    context.CancelFunc // ends the heartbeats to the peer; nil: there are none
@@ -64,8 +64,8 @@ func (s *Service) keepConnections(g *group, needed map[string]bool) {
 func (s *Service) sendHeartbeats(ctx context.Context, node string, p *peer) {
 	for ; ctx.Err() == nil; _ = wait.Sleep(ctx, tick) {
 		attempt, cancel := context.WithCancel(ctx)
-		connecting, reports := time.AfterFunc(BeaconSilence, cancel), BeaconReports{}
-		sender := BeaconSender{Next: s.nextHeartbeat, Hurry: p.hurry, Take: func(changed BeaconReports, sent time.Time) {
+		connecting, reports := time.AfterFunc(beaconSilence, cancel), beaconReports{}
+		sender := beaconSender{Next: s.nextHeartbeat, Hurry: p.hurry, Take: func(changed beaconReports, sent time.Time) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			connecting.Stop()
@@ -74,30 +74,30 @@ func (s *Service) sendHeartbeats(ctx context.Context, node string, p *peer) {
 				s.takeReply(node, p, changed, sent)
 			}
 		}}
-		err := s.connect(attempt, node, heartbeatChannel, BeaconSilence, sender.Run)
+		err := s.connect(attempt, node, heartbeatChannel, beaconSilence, sender.Run)
 		connecting.Stop()
 		cancel()
 		s.cfg.Log.Debug("the heartbeat connection has closed", logkey.Peer, node, logkey.Err, err)
 	}
 }
 
-func (s *Service) nextHeartbeat() (Beacon, time.Time) {
+func (s *Service) nextHeartbeat() (beacon, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := Beacon{Group: s.group.id}
+	b := beacon{Group: s.group.id}
 	s.stop.addTo(&b)
 	b.Restarts = b.Restarts || s.continuesRestart()
 	return b, s.now()
 }
 
-// takeReply handles a reply to a heartbeat; see BeaconSender.Take. mu is held.
-func (s *Service) takeReply(node string, from *peer, changed BeaconReports, sent time.Time) {
+// takeReply handles a reply to a heartbeat; see beaconSender.Take. mu is held.
+func (s *Service) takeReply(node string, from *peer, changed beaconReports, sent time.Time) {
 	if len(changed) > 0 {
 		from.reported = s.now()
 	}
 	for key, report := range changed {
 		from.reports[key] = report
-		if report == (BeaconReport{}) {
+		if report == (beaconReport{}) {
 			delete(from.reports, key)
 		}
 		if p := s.parts[key]; p != nil {
@@ -119,7 +119,7 @@ func (s *Service) takeReply(node string, from *peer, changed BeaconReports, sent
 // listener is a connection on which a peer gets the reports of this node.
 type listener struct {
 	node    string
-	changed BeaconReports
+	changed beaconReports
 	hurry   chan struct{}
 	delayed bool // a timer will send on hurry
 }
@@ -127,15 +127,15 @@ type listener struct {
 // answerHeartbeats answers the heartbeats of a peer, and thereby grants it leases.
 func (s *Service) answerHeartbeats(g *group, node string, conn io.ReadWriteCloser) {
 	defer context.AfterFunc(g.ctx, func() { conn.Close() })()
-	l := &listener{node: node, changed: BeaconReports{}, hurry: make(chan struct{}, 1)}
+	l := &listener{node: node, changed: beaconReports{}, hurry: make(chan struct{}, 1)}
 	s.mu.Lock()
 	g.listeners[l] = true
 	for key, p := range s.parts {
 		l.changed[key] = p.reported
 	}
 	s.mu.Unlock()
-	err := BeaconResponder{Hurry: l.hurry,
-		Hear: func(b Beacon) error {
+	err := beaconResponder{Hurry: l.hurry,
+		Hear: func(b beacon) error {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if b.Group != g.id || s.group != g {
@@ -145,11 +145,11 @@ func (s *Service) answerHeartbeats(g *group, node string, conn io.ReadWriteClose
 			p.heard, p.heartbeat = s.now(), b
 			return nil
 		},
-		Changed: func() (changed BeaconReports) {
+		Changed: func() (changed beaconReports) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			changed = l.changed
-			l.changed = BeaconReports{}
+			l.changed = beaconReports{}
 			l.delayed = false
 			return changed
 		},
@@ -161,7 +161,7 @@ func (s *Service) answerHeartbeats(g *group, node string, conn io.ReadWriteClose
 }
 
 // send passes a report to all peers, and at once to those for which it is urgent. mu is held.
-func (g *group) send(key string, report BeaconReport, urgent func(node string) bool) {
+func (g *group) send(key string, report beaconReport, urgent func(node string) bool) {
 	for l := range g.listeners {
 		l.changed[key] = report
 		if urgent(l.node) {

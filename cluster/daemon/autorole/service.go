@@ -3,7 +3,7 @@
 // standbys.
 //
 // The Service of a node talks to the voters and exchanges heartbeats with its peers. The Part of each worker collects
-// the facts for package autoplan, and enforces the role record.
+// the facts for package plan, and enforces the role record.
 package autorole
 
 import (

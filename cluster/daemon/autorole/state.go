@@ -24,7 +24,7 @@ type shared struct {
 	expected uint64             // the highest version that a member has named
 	deposed  bool               // the present users of the device must never be served again
 	rules    fencing.Rules
-	reported BeaconReport
+	reported beaconReport
 	outcome  outcome // of the last round
 	term     term
 }
@@ -40,7 +40,7 @@ type term struct {
 
 	// On the other members:
 	stored, confirmed logfile.Position // in the logs of the holder
-	arriving          logfile.Position // see BeaconReport
+	arriving          logfile.Position // see beaconReport
 	completed         logfile.Name     // the last log that has arrived up to its end
 	claims            bool             // see plan.RecordPlan
 }
@@ -118,7 +118,7 @@ func (f *other) holdOff(now time.Time) {
 }
 
 // takeLeaseGrant extends the lease, unless the member knows another term.
-func (p *Part) takeLeaseGrant(node string, report BeaconReport, sent time.Time) {
+func (p *Part) takeLeaseGrant(node string, report beaconReport, sent time.Time) {
 	if r := p.record(); r.Holder == p.Node && report.Term == r.Term {
 		f := p.term.other(node)
 		f.instance, f.granted = report.Instance, sent
@@ -127,7 +127,7 @@ func (p *Part) takeLeaseGrant(node string, report BeaconReport, sent time.Time) 
 }
 
 // reportOf returns the report of a member. It confirms nothing unless it is of the present term.
-func (p *Part) reportOf(node string) (report BeaconReport, ok bool) {
+func (p *Part) reportOf(node string) (report beaconReport, ok bool) {
 	report, ok = p.service.group.peer(node).reports[p.key]
 	if report.Term != p.record().Term {
 		report.Has, report.Failure = logfile.Position{}, ""
@@ -149,7 +149,7 @@ func (p *Part) report() {
 		p.term.confirmed = p.term.stored
 	}
 	last := p.reported
-	p.reported = BeaconReport{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
+	p.reported = beaconReport{Term: r.Term, Version: r.Version, Instance: p.seen.Instance, Has: p.term.confirmed,
 		Unfit: p.unfit(), Failure: p.failure()}
 	p.reported.ChangesLog = !p.term.completed.IsZero() && p.term.completed == p.term.confirmed.Log
 	if p.term.arriving.Passed(p.term.confirmed) {

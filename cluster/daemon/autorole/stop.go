@@ -41,7 +41,7 @@ type stopState struct {
 }
 
 // addTo adds the stop to a heartbeat.
-func (s *stopState) addTo(b *Beacon) {
+func (s *stopState) addTo(b *beacon) {
 	b.ShutsDown = s.kind == shuttingDown
 	b.Restarts = s.kind == reloading || s.kind == stopping
 	b.Unsent = maps.Clone(s.unsent)
@@ -84,7 +84,7 @@ func (s *Service) uninformed() (list []*peer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.group.peers {
-		connected := len(p.reports) > 0 && s.now().Sub(p.answered) < BeaconSilence
+		connected := len(p.reports) > 0 && s.now().Sub(p.answered) < beaconSilence
 		if connected && !p.answered.After(s.stop.changed) {
 			list = append(list, p)
 		}
@@ -160,7 +160,7 @@ type closing struct {
 }
 
 // observeClosing continues the observation of the last round.
-func (p *Part) observeClosing(s *symlinktree.Snapshot, f *plan.Input, now time.Time) closing {
+func (p *Part) observeClosing(s *symlinktree.Snapshot, f *plan.Facts, now time.Time) closing {
 	c := p.seen.closing
 	if !f.Closing {
 		return c

@@ -21,7 +21,7 @@ import (
 const noEpoch symlinktree.Stamp = 1
 
 // resends reports whether the clients of a host write through an attachment.
-func resends(t schema.Getter, r symlinktree.Resource, host string) bool {
+func resends(t schema.Reader, r symlinktree.Resource, host string) bool {
 	return schema.OpenOrder.Of(r, host).Exists(t)
 }
 

@@ -31,7 +31,7 @@ func (p *Part) finishCount() {
 
 // claim is the transition that proves that the devices have no hidden user.
 func (p *Part) claim(ctx context.Context) (apply func(), err error) {
-	ctx, cancel := context.WithTimeout(ctx, export.Patience)
+	ctx, cancel := context.WithTimeout(ctx, export.CloseTimeout)
 	defer cancel()
 	if err := p.WriterLock.Claim(func() error { return p.Devices.Claim(ctx) }); err != nil {
 		p.Log.Info("cannot claim the device", logkey.Err, err)

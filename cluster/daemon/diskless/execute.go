@@ -10,7 +10,7 @@ import (
 	"mars/symlinktree"
 )
 
-// Execute carries out the actions of package remoteplan.
+// Execute carries out the actions of package plan.
 func (p *Part) Execute(s *symlinktree.Snapshot, a plan.Action) (background replica.Transition, handled bool) {
 	switch a := a.(type) {
 	case plan.ServeAttachment:

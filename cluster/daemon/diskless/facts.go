@@ -16,11 +16,11 @@ import (
 // returnWindow is how long after a live handover the primary role can return.
 const returnWindow = 2 * time.Minute
 
-// Collect adds the facts for package remoteplan.
-func (p *Part) Collect(s *symlinktree.Snapshot, f *plan.Input) {
+// Collect adds the facts for package plan.
+func (p *Part) Collect(s *symlinktree.Snapshot, f *plan.Facts) {
 	p.logging = f.Mode == plan.ModeLogging
 	list := remote.Attachments(s, p.Res)
-	service := f.Parts.Service
+	service := f.Service
 	formats := service != nil && len(service.Reserved) > 0
 	unused := f.OpenCount == 0 && !f.HeldInUse && !formats && (f.Exported || !p.Clients.AwaitsAny())
 	p.informWriterLock(s, f, list, unused)
@@ -44,8 +44,8 @@ func (p *Part) Collect(s *symlinktree.Snapshot, f *plan.Input) {
 	if eng := p.Engine(); eng != nil && facts.WriterDue {
 		facts.LogWorks = eng.Status().Mode == device.Logging
 	}
-	f.Parts.Remote = facts
-	f.Parts.Route = p.routeFacts()
+	f.Remote = facts
+	f.Route = p.routeFacts()
 
 	justHanded := time.Since(p.live.since) < returnWindow && remote.HandedBy(s, p.Res, p.Node) != ""
 	roleCanReturn := justHanded && (!p.logging || len(list) > 0)
@@ -76,7 +76,7 @@ func (p *Part) routeFacts() *plan.RouteFacts {
 }
 
 // ownFacts describes the attachment of this node; nil if there is none.
-func (p *Part) ownFacts(s *symlinktree.Snapshot, f *plan.Input, unused bool) *plan.OwnAttachment {
+func (p *Part) ownFacts(s *symlinktree.Snapshot, f *plan.Facts, unused bool) *plan.OwnAttachment {
 	if p.own == nil {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (p *Part) returnDue() bool {
 	return known > rules.ReturnAfter && known < returnWindow && began < 2*returnWindow
 }
 
-func (p *Part) stopFacts(f *plan.Input) plan.StopFacts {
+func (p *Part) stopFacts(f *plan.Facts) plan.StopFacts {
 	if !p.stop.wanted.Load() {
 		return plan.StopFacts{}
 	}

@@ -24,7 +24,7 @@ const (
 // handover brings the next primary to the end of the log. It changes no link, so it can be cancelled at any time.
 type handover struct {
 	plan.HandoverGoal
-	r          *replica.Local
+	r          *replica.Replica
 	writerLock *forward.WriterLock
 	engine     *device.Engine
 	began      symlinktree.Stamp

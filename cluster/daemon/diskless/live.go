@@ -77,7 +77,7 @@ func (p *Part) startHandover(goal plan.HandoverGoal, list []remote.Attachment) e
 			return err
 		}
 	}
-	h := &handover{HandoverGoal: goal, r: p.Local, writerLock: p.WriterLock, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
+	h := &handover{HandoverGoal: goal, r: p.Replica, writerLock: p.WriterLock, engine: p.Engine(), began: now, since: time.Now(), result: make(chan error, 1)}
 	h.ctx, h.cancel = context.WithTimeout(context.Background(), timeout)
 	p.live.running = h
 	p.live.published.To = goal.To

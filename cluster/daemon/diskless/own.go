@@ -197,7 +197,7 @@ func (p *Part) leave(stays bool) replica.Transition {
 	own := p.own
 	return func(ctx context.Context) (apply func(), err error) {
 		if !stays {
-			unanswered := time.AfterFunc(export.LeavePatience, func() {
+			unanswered := time.AfterFunc(export.LeaveTimeout, func() {
 				p.Devices.Cut()
 				own.Close()
 				p.Fencing.Abandon()
@@ -212,7 +212,7 @@ func (p *Part) leave(stays bool) replica.Transition {
 		}
 		flushed := make(chan error, 1)
 		own.Sync(func(err error) { flushed <- err })
-		wait.AtMost(export.LeavePatience, flushed) // the next marsd checks whether the primary has the writes
+		wait.AtMost(export.LeaveTimeout, flushed) // the next marsd checks whether the primary has the writes
 		return apply, err
 	}
 }

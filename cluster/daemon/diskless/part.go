@@ -1,5 +1,5 @@
 // Package diskless lets a node use a device without being its primary. On a diskless client, it runs the devices of the
-// remote attachment. On the primary, it grants the right to write, and carries out live handovers. Package remoteplan
+// remote attachment. On the primary, it grants the right to write, and carries out live handovers. Package plan
 // decides when.
 package diskless
 
@@ -14,6 +14,7 @@ import (
 	"mars/cluster/daemon/replica"
 	"mars/cluster/model/message"
 	"mars/cluster/plan"
+	"mars/device"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -25,7 +26,7 @@ import (
 
 // Config connects a Part with the worker of its resource.
 type Config struct {
-	*replica.Local
+	*replica.Replica
 	Clients  *clients.Registry
 	Peer     func(node string) *transport.Peer
 	Lineage  func() *lineage.Tracker
@@ -34,13 +35,16 @@ type Config struct {
 	Memory   string        // directory for the memory of a forward.Client
 	Timeout  time.Duration // see forward.Config
 	Retry    replica.Backoff
+
+	// Route leads the requests of the devices to the primary. Space returns an engine in the form in which clients use it.
+	Route *forward.Route
+	Space func(*device.Engine) device.Space
 }
 
 // Part manages the remote attachments and live handovers of one resource on this node. Only the goroutine of the worker
 // uses it, but any goroutine can use Route and WriterLock.
 type Part struct {
 	Config
-	Route      *forward.Route
 	WriterLock *forward.WriterLock
 	Devices    *export.DeviceSet // they use Route; the worker sets this before the first round
 
@@ -59,8 +63,7 @@ type Part struct {
 
 // New returns the part of a resource.
 func New(cfg Config) *Part {
-	writerLock := forward.NewWriterLock(cfg.Node, cfg.Timeout, cfg.Wake)
-	return &Part{Config: cfg, WriterLock: writerLock, Route: &forward.Route{WriterLock: writerLock},
+	return &Part{Config: cfg, WriterLock: cfg.Route.WriterLock,
 		claims: claimState{retry: replica.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}}, stop: stopState{done: make(chan struct{})},
 		live: liveState{retry: replica.Backoff{Min: time.Minute, Max: time.Hour}}}
 }
@@ -104,7 +107,7 @@ func (p *Part) Prepare(s *symlinktree.Snapshot) {
 }
 
 // Finish writes the links of the part, after export.DeviceSet.Report has added its messages.
-func (p *Part) Finish(s *symlinktree.Snapshot, _ *plan.Input, msgs message.Set) {
+func (p *Part) Finish(s *symlinktree.Snapshot, _ *plan.Facts, msgs message.Set) {
 	p.expireGuests(s)
 	p.finishCount()
 	p.publishOwn(s, msgs)

@@ -19,7 +19,7 @@ import (
 // primary is the engine of this node as a forward.Primary.
 type primary struct {
 	device.Space
-	r       *replica.Local
+	r       *replica.Replica
 	engine  *device.Engine
 	tracker *lineage.Tracker
 }
@@ -59,7 +59,7 @@ func RecordOf(s *symlinktree.Snapshot, r symlinktree.Resource, t *lineage.Tracke
 
 // informWriterLock gives the writer lock the facts from which it derives the right to write: the attachment requests,
 // the users and the log.
-func (p *Part) informWriterLock(s *symlinktree.Snapshot, f *plan.Input, list []remote.Attachment, unused bool) {
+func (p *Part) informWriterLock(s *symlinktree.Snapshot, f *plan.Facts, list []remote.Attachment, unused bool) {
 	orders := make(map[string]schema.Attachment, len(list))
 	for _, o := range list {
 		orders[o.Host] = o.Attachment
@@ -75,7 +75,7 @@ func (p *Part) informWriterLock(s *symlinktree.Snapshot, f *plan.Input, list []r
 func (p *Part) openWriterLock() {
 	if !p.Fencing.Fence.Raised() {
 		eng := p.Engine()
-		p.WriterLock.Open(primary{p.Space(eng), p.Local, eng, p.Lineage()})
+		p.WriterLock.Open(primary{p.Space(eng), p.Replica, eng, p.Lineage()})
 	}
 }
 

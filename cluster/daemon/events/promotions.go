@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"mars/cluster/model/service"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
 	"mars/logfile"
@@ -124,7 +123,7 @@ func (p *promotions) flush() {
 }
 
 // runningSince returns the stamp of the link by which a primary has reported its service, or its device if it has none.
-func runningSince(t status.Tree, r symlinktree.Resource, node string) (since symlinktree.Stamp, runs bool) {
+func runningSince(t symlinktree.Reader, r symlinktree.Resource, node string) (since symlinktree.Stamp, runs bool) {
 	if service.Follows(t, r) {
 		state, _ := service.StateOn(t, r, node)
 		return schema.Service.Of(r, node).Read(t).Stamp, state == schema.ServiceRunning

@@ -26,7 +26,7 @@ const (
 // receiver takes one answer with the entries of an origin.
 type receiver struct {
 	writer    *eventlog.Writer
-	tree      schema.Getter
+	tree      schema.Reader
 	origin    string
 	isRelayed bool  // another node sends them
 	oldest    int64 // the number of the oldest entry that this node keeps

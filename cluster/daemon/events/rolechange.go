@@ -17,7 +17,7 @@ import (
 )
 
 // formerPrimary returns the node that was primary before the writer of a log began it; "" if that was the writer itself.
-func formerPrimary(t status.Tree, r symlinktree.Resource, log logfile.Name, link lineage.Link) string {
+func formerPrimary(t symlinktree.Reader, r symlinktree.Resource, log logfile.Name, link lineage.Link) string {
 	previous := link.Prev.Log
 	if previous.Host != log.Host {
 		return previous.Host
@@ -81,7 +81,7 @@ func describePromotion(c *status.Context, p promotion) (e eventlog.Event, lasted
 }
 
 // automaticFailover returns the entry of the role record for a change whose old primary has written the log previous.
-func automaticFailover(t status.Tree, r symlinktree.Resource, change *eventlog.RoleChange, previous logfile.Name) (schema.Takeover, bool) {
+func automaticFailover(t symlinktree.Reader, r symlinktree.Resource, change *eventlog.RoleChange, previous logfile.Name) (schema.Takeover, bool) {
 	record := failover.RoleRecord(t, r, []string{change.To})
 	last, ok := failover.AutomaticOf(record)
 	return last, ok && record.Active() && last.To == change.To && last.At > schema.Lineage.For(r, previous).Read(t).Stamp

@@ -53,7 +53,7 @@ type Config struct {
 // its methods, unless they say otherwise.
 type Device struct {
 	r    localReplica
-	tree schema.Getter
+	tree schema.Reader
 	own  ownLinks
 	node string
 	res  symlinktree.Resource
@@ -248,7 +248,7 @@ func (d *Device) FuseSteps() (attach func(), detach func(context.Context) (apply
 	case b.dev.Outlives():
 	case !d.fuseRequested(), d.needsReplacement(b):
 		return nil, func(ctx context.Context) (func(), error) {
-			ctx, cancel := context.WithTimeout(ctx, Patience)
+			ctx, cancel := context.WithTimeout(ctx, CloseTimeout)
 			defer cancel()
 			if err := b.dev.Detach(ctx); errors.Is(err, kernel.ErrInUse) {
 				return nil, fmt.Errorf("%w; umount it", err)
@@ -277,12 +277,12 @@ func (d *Device) Reserve(reason string) {
 	}
 }
 
-// Patience limits how long closing a device waits for its requests.
-const Patience = 30 * time.Second
+// CloseTimeout limits how long closing a device waits for its requests.
+const CloseTimeout = 30 * time.Second
 
 // closeExport closes a device. When it returns, no request is in flight.
 func closeExport(x Exported) error {
-	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), CloseTimeout)
 	defer cancel()
 	return x.Stop(ctx)
 }
@@ -342,8 +342,8 @@ func (d *Device) Leaves() bool {
 	return d.cfg.HandOver() || b.dev.Refresh().Count() > 0
 }
 
-// LeavePatience limits the work for peers while no marsd serves the device.
-const LeavePatience = 2 * time.Second
+// LeaveTimeout limits the work for peers while no marsd serves the device.
+const LeaveTimeout = 2 * time.Second
 
 // Leave leaves the device to the next marsd. HasLeft has to follow in the run goroutine.
 func (d *Device) Leave(ctx context.Context) {
@@ -353,7 +353,7 @@ func (d *Device) Leave(ctx context.Context) {
 		d.cfg.Give(append(parts, d.export().HandOver(patient)...))
 		cancel()
 	}
-	ctx, cancel := context.WithTimeout(ctx, LeavePatience)
+	ctx, cancel := context.WithTimeout(ctx, LeaveTimeout)
 	defer cancel()
 	if err := d.export().Stop(ctx); err != nil {
 		d.log.Warn("requests of the device are still under way: the next marsd gets them again", logkey.Err, err)

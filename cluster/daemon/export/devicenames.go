@@ -14,17 +14,17 @@ func DeviceName(r symlinktree.Resource, p schema.SnapshotPart) string {
 	return volume.DeviceName(r, p.Volume) + "@" + p.Snapshot
 }
 
-// PartOf is the inverse of DeviceName. For the device of a volume, Snapshot is "".
-func PartOf(name string) (r symlinktree.Resource, p schema.SnapshotPart) {
+// partOf is the inverse of DeviceName. For the device of a volume, Snapshot is "".
+func partOf(name string) (r symlinktree.Resource, p schema.SnapshotPart) {
 	name, p.Snapshot, _ = strings.Cut(name, "@")
 	name, p.Volume, _ = strings.Cut(name, ".")
 	return symlinktree.Resource(name), p
 }
 
-// SplitDeviceName returns the resource and the snapshot of a device: db, db.wal, db@snap or db.wal@snap. For the device
+// splitDeviceName returns the resource and the snapshot of a device: db, db.wal, db@snap or db.wal@snap. For the device
 // of a volume, snapshot is "".
-func SplitDeviceName(name string) (r symlinktree.Resource, snapshot string) {
-	r, p := PartOf(name)
+func splitDeviceName(name string) (r symlinktree.Resource, snapshot string) {
+	r, p := partOf(name)
 	return r, p.Snapshot
 }
 

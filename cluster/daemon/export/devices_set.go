@@ -17,8 +17,8 @@ import (
 	"mars/internal/format/volume"
 )
 
-// This part of the package makes the devices of all volumes of a resource one unit: they appear together, and the primary role
-// moves only when all are closed.
+// The code in devices*.go makes the devices of all volumes of a resource one unit: they appear together, and the
+// primary role moves only when all are closed.
 
 // DeviceSet lets the worker treat the devices of all volumes as one. Its methods are those of Device, for the same
 // goroutines.

@@ -19,8 +19,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package serves the devices of a node over NBD: each on its own unix socket, and all of them on the TCP port if
-// there is one.
+// The code in exports*.go serves the devices of a node over NBD: each on its own unix socket, and all of them on the
+// TCP port if there is one.
 
 // ServerConfig has the settings of the sockets; see cluster.Config.
 type ServerConfig struct {
@@ -130,7 +130,7 @@ func (x *Server) snapshotSockets() (names []symlinktree.Resource) {
 	entries, _ := os.ReadDir(x.cfg.Dir) // it is missing before the first export
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), filepath.Ext(e.Name()))
-		if _, snap := SplitDeviceName(name); snap != "" && e.Type() == fs.ModeSocket {
+		if _, snap := splitDeviceName(name); snap != "" && e.Type() == fs.ModeSocket {
 			names = append(names, symlinktree.Resource(name))
 		}
 	}

@@ -13,11 +13,11 @@ import (
 	"mars/internal/format/nbdproto"
 )
 
-// This part of the package keeps the parts of a device that the previous marsd has handed over at a reload, until this marsd
-// serves the device or closes it. Clients wait meanwhile.
+// This file keeps the parts of a device that the previous marsd has handed over at a reload, until this marsd serves
+// the device or closes it. Clients wait meanwhile.
 
-// InheritedFuse is a device of nbdfuse: *kernel.FuseDevice.
-type InheritedFuse interface {
+// inheritedFuse is a device of nbdfuse: *kernel.FuseDevice.
+type inheritedFuse interface {
 	Refresh() kernel.Users
 	PID() int
 	HandOver(context.Context) []nbd.Handed
@@ -29,11 +29,11 @@ type InheritedFuse interface {
 type Inherited struct {
 	mu    sync.Mutex
 	parts []nbd.Handed
-	fuse  InheritedFuse // nil: none
+	fuse  inheritedFuse // nil: none
 }
 
-// NewInherited returns a Device that owns parts. If they include a device of nbdfuse, adopt has to watch it; it can return nil.
-func NewInherited(parts []nbd.Handed, adopt func([]nbd.Handed) InheritedFuse) *Inherited {
+// newInherited returns a Device that owns parts. If they include a device of nbdfuse, adopt has to watch it; it can return nil.
+func newInherited(parts []nbd.Handed, adopt func([]nbd.Handed) inheritedFuse) *Inherited {
 	d := &Inherited{parts: parts}
 	if slices.ContainsFunc(parts, isFuse) {
 		d.fuse = adopt(parts)
@@ -130,7 +130,7 @@ func (d *Inherited) Close() {
 	}
 }
 
-func (d *Inherited) take() (parts []nbd.Handed, fuse InheritedFuse) {
+func (d *Inherited) take() (parts []nbd.Handed, fuse inheritedFuse) {
 	if d == nil {
 		return nil, nil
 	}

@@ -19,8 +19,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package tracks the devices that outlive a marsd. Block devices stay in the kernel, and a reload passes open
-// sockets on to the next process. Their users wait until a worker of the new marsd takes the device over.
+// The code in leftovers*.go tracks the devices that outlive a marsd. Block devices stay in the kernel, and a reload
+// passes open sockets on to the next process. Their users wait until a worker of the new marsd takes the device over.
 
 // LeftoversConfig has the kinds of devices that a node can make.
 type LeftoversConfig struct {
@@ -75,7 +75,7 @@ func (d *Leftovers) Adopt() {
 		return
 	}
 	for name, index := range held {
-		if r, _ := SplitDeviceName(name); remote.MayHaveDevice(d.tree, r, d.cfg.Node) {
+		if r, _ := splitDeviceName(name); remote.MayHaveDevice(d.tree, r, d.cfg.Node) {
 			d.leftover[symlinktree.Resource(name)] = index
 			d.cfg.Log.Info("block device of an earlier marsd", logkey.Resource, name, "index", index)
 			continue
@@ -144,7 +144,7 @@ func (d *Leftovers) Claim(r symlinktree.Resource) (map[string]Leftover, map[sche
 	defer d.mu.Unlock()
 	volumes, parts := d.leftDevices(r)
 	maps.DeleteFunc(d.leftover, func(dev symlinktree.Resource, _ int) bool {
-		of, _ := PartOf(string(dev))
+		of, _ := partOf(string(dev))
 		return of == r
 	})
 	return volumes, parts
@@ -159,7 +159,7 @@ func (d *Leftovers) leftDevices(r symlinktree.Resource) (map[string]Leftover, ma
 			index = -1
 		}
 		left := Leftover{Index: index, Waiting: d.inherited[dev]}
-		switch res, part := PartOf(string(dev)); {
+		switch res, part := partOf(string(dev)); {
 		case res != r:
 		case part.Snapshot != "":
 			parts[part] = left

@@ -40,7 +40,7 @@ func (d *Leftovers) NoteFlushFailed(r symlinktree.Resource) {
 	defer d.mu.Unlock()
 	for dev, list := range d.handed {
 		for i, h := range list {
-			if res, snapshot := SplitDeviceName(string(dev)); res == r && snapshot == "" && h.Kind == nbdproto.HandedClient {
+			if res, snapshot := splitDeviceName(string(dev)); res == r && snapshot == "" && h.Kind == nbdproto.HandedClient {
 				list[i].State += " " + nbdproto.FlushFailed
 			}
 		}
@@ -53,14 +53,14 @@ func (d *Leftovers) Inherit(tree *symlinktree.Tree, handed Handed) {
 	d.tree = tree
 	d.inherited = make(map[symlinktree.Resource]*Inherited)
 	for r, parts := range handed {
-		d.inherited[r] = NewInherited(parts, func(parts []nbd.Handed) InheritedFuse {
+		d.inherited[r] = newInherited(parts, func(parts []nbd.Handed) inheritedFuse {
 			if d.cfg.FuseDevices == nil {
 				return nil
 			}
-			fuse, _ := d.cfg.FuseDevices.Attach(kernel.Spec{Resource: string(r), Inherited: parts}).(InheritedFuse)
+			fuse, _ := d.cfg.FuseDevices.Attach(kernel.Spec{Resource: string(r), Inherited: parts}).(inheritedFuse)
 			return fuse
 		})
-		if res, _ := SplitDeviceName(string(r)); !remote.MayHaveDevice(d.tree, res, d.cfg.Node) {
+		if res, _ := splitDeviceName(string(r)); !remote.MayHaveDevice(d.tree, res, d.cfg.Node) {
 			d.inherited[r].Close()
 		}
 	}
@@ -69,7 +69,7 @@ func (d *Leftovers) Inherit(tree *symlinktree.Tree, handed Handed) {
 // ServedUntilReload reports whether the previous marsd has handed over the sockets of a volume of r.
 func (d *Leftovers) ServedUntilReload(r symlinktree.Resource) bool {
 	for name, dev := range d.inherited {
-		if res, part := PartOf(string(name)); res == r && part.Snapshot == "" && dev.Exists() {
+		if res, part := partOf(string(name)); res == r && part.Snapshot == "" && dev.Exists() {
 			return true
 		}
 	}

@@ -14,7 +14,7 @@ func (d *Device) RemakeBlock(readOnly bool) func(context.Context) (apply func(),
 		return nil
 	}
 	return func(ctx context.Context) (func(), error) {
-		ctx, cancel := context.WithTimeout(ctx, Patience)
+		ctx, cancel := context.WithTimeout(ctx, CloseTimeout)
 		defer cancel()
 		if err := b.dev.Detach(ctx); err != nil {
 			return nil, err

@@ -73,7 +73,7 @@ func (s space) Locate(off, length int64) (inplace.Place, bool) {
 	if s.enforcer.Fenced() || s.enforcer.Fence.Raised() {
 		return inplace.Place{}, false
 	}
-	return inplace.Locate(s.Engine, off, length)
+	return s.Engine.Locate(off, length)
 }
 
 func (s space) Sync(done func(error)) {

@@ -7,25 +7,17 @@ import (
 	"mars/transport"
 )
 
-// arrivalWatcher is an optional ability of a watcher: it also learns of bytes in incomplete frames, and of the end of a
-// log.
-type arrivalWatcher interface {
-	watcher
-	Arriving(logfile.Position)
-	Completed(logfile.Name)
-}
-
 // noteCompleted tells the watcher that a log has arrived, before its last sync.
 func (f *Fetcher) noteCompleted(log logfile.Name) {
-	if w, ok := f.cfg.Watcher.(arrivalWatcher); ok && w.Active() {
+	if w := f.cfg.Watcher; w != nil && w.Active() {
 		w.Completed(log)
 	}
 }
 
 // observeArrivals returns the context for the subscription of a log.
 func (f *Fetcher) observeArrivals(ctx context.Context, log logfile.Name) context.Context {
-	w, ok := f.cfg.Watcher.(arrivalWatcher)
-	if !ok {
+	w := f.cfg.Watcher
+	if w == nil {
 		return ctx
 	}
 	return transport.WithArrivalObserver(ctx, func(offset int64) {

@@ -43,6 +43,10 @@ type Config struct {
 type watcher interface {
 	Active() bool
 	Stored(logfile.Position)
+	// Arriving tells of bytes in an incomplete frame.
+	Arriving(logfile.Position)
+	// Completed tells that a log has arrived, before its last sync.
+	Completed(logfile.Name)
 }
 
 // Fetcher copies the logs of one resource, one at a time. Its methods are for the run goroutine of the resource, unless
@@ -185,7 +189,7 @@ func (f *Fetcher) finished(j *job, err error) {
 		f.sources.distrust(peer, time.Since(j.started)) // otherwise it would be asked again after one failure of the others
 	case errors.Is(err, fs.ErrNotExist):
 		lacksLog = true
-		if peer == f.r.Intent().Primary {
+		if peer == f.r.MemberState().Primary {
 			f.missingAtPrimary = logfile.Position{Log: log, Offset: j.pos.Load()}
 		}
 	}

@@ -140,7 +140,7 @@ func (f *Fetcher) handleMismatch(j *job) {
 	case j.validEnd < j.start:
 		f.cfg.Cut(log, j.validEnd)
 	default:
-		if peer == log.Host || peer == f.r.Intent().Primary {
+		if peer == log.Host || peer == f.r.MemberState().Primary {
 			f.SetOtherLog(log)
 		}
 		f.sources.distrust(peer, 0)

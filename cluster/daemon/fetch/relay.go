@@ -12,14 +12,14 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package saves WAN bandwidth by letting the members of a site fetch the log from a neighbour. It observes how
-// the logs of a resource arrive at the site of this node, and publishes the relay that package siteplan chooses.
+// This file saves WAN bandwidth by letting the members of a site fetch the log from a neighbour. It observes how the
+// logs of a resource arrive at the site of this node, and publishes the relay that package plan chooses.
 
 // RelayPart tracks the relay of one resource in the rounds of its worker. It implements replica.Part.
 type RelayPart struct {
 	replica.NopPart
-	r    *replica.Local
-	scan time.Duration // the unit of the durations of siteplan
+	r    *replica.Replica
+	scan time.Duration // the unit of the durations of the planner
 
 	ends  replica.Samples[plan.LogEnds]
 	now   plan.LogEnds // of the last round, which may have added no sample
@@ -27,18 +27,18 @@ type RelayPart struct {
 }
 
 // NewRelayPart returns the Part of a resource.
-func NewRelayPart(r *replica.Local, scan time.Duration) *RelayPart {
+func NewRelayPart(r *replica.Replica, scan time.Duration) *RelayPart {
 	return &RelayPart{r: r, scan: scan}
 }
 
 // Collect adds plan.SiteFacts.
-func (p *RelayPart) Collect(s *symlinktree.Snapshot, f *plan.Input) {
+func (p *RelayPart) Collect(s *symlinktree.Snapshot, f *plan.Facts) {
 	site := &plan.SiteFacts{
 		Now:     p.readEnds(s),
 		InTrial: p.inTrial(),
 		MayTry:  time.Since(p.trial) >= plan.RelayTrialPause*p.scan,
 	}
-	f.Parts.Site = site
+	f.Site = site
 	p.now = site.Now
 	if site.Now == nil {
 		p.ends = nil
@@ -77,7 +77,7 @@ func (p *RelayPart) before(scans time.Duration) plan.LogEnds {
 
 func (p *RelayPart) inTrial() bool { return time.Since(p.trial) < plan.RelayTrial*p.scan }
 
-// Execute carries out the actions of siteplan.
+// Execute carries out the actions of the planner.
 func (p *RelayPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
 	switch a := a.(type) {
 	case plan.BeginRelayTrial:

@@ -19,7 +19,7 @@ type localReplica interface {
 	Storage() (*logfile.Chain, *device.Engine)
 	Engine() *device.Engine
 	Links() *symlinktree.Snapshot
-	Intent() plan.MemberState
+	MemberState() plan.MemberState
 	History() *history.History
 	Wake()
 }

@@ -104,7 +104,7 @@ func (f *Fetcher) dueReport(j *job, last sentReport) (writer *transport.Peer, le
 		return nil, 0
 	}
 	// An inconsistent replica could not become primary, so it does not count as a copy.
-	if in := f.r.Intent(); !in.Usable() {
+	if in := f.r.MemberState(); !in.Usable() {
 		return nil, 0
 	}
 	if failover.Successor(f.r.Links(), f.res, j.fetch.Log.Host) != "" { // the writer may not know that yet

@@ -82,7 +82,7 @@ type call struct {
 
 // NewClient returns a client whose requests wait until Steer names a primary.
 func NewClient(cfg Config) (*Client, error) {
-	file, m, err := openMemory(cfg.FS, cfg.Path, memory{attachment: cfg.Attachment, boot: BootOf(cfg.WriterLock.node), rebooted: cfg.Again})
+	file, m, err := openMemory(cfg.FS, cfg.Path, memory{attachment: cfg.Attachment, boot: bootOf(cfg.WriterLock.node), rebooted: cfg.Again})
 	if err != nil {
 		return nil, err
 	}

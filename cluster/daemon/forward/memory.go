@@ -42,8 +42,8 @@ type memoryFile struct {
 	mapped bool // data is the file, so store needs no system call
 }
 
-// BootOf returns a number other than 0 that identifies the present boot of a node.
-func BootOf(node string) uint64 {
+// bootOf returns a number other than 0 that identifies the present boot of a node.
+func bootOf(node string) uint64 {
 	sum := fnv.New64a()
 	sum.Write([]byte(node + " " + linux.BootID()))
 	return sum.Sum64() | 1

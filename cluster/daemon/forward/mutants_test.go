@@ -6,7 +6,7 @@ import (
 	"mars/internal/testkit/mutants"
 )
 
-// modelMutants: TestModel notices each mistake against the invariants 2 to 5 of model/remote/DESIGN.md.
+// modelMutants: TestModel notices each mistake against the invariants 2 to 5 of docs/internals/design/remote-access.md.
 var modelMutants = mutants.Group{
 	Run:       "^TestModel$",
 	LongForms: true,

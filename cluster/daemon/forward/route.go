@@ -66,12 +66,15 @@ func (r *Route) ReadAt(p []byte, off int64) error {
 	return r.ReadAt(p, off)
 }
 
-// Locate implements inplace.Locator. A Client is none: its connections outlast a failover, after which the disk of this
-// node can go back in time.
+// Locate implements inplace.Locator.
 func (r *Route) Locate(off, length int64) (inplace.Place, bool) {
 	r.WriterLock.noteUse()
-	return inplace.Locate(r.to.Load().Space, off, length)
+	return r.to.Load().Locate(off, length)
 }
+
+// Locate refuses each range. The connections of a Client outlast a failover, after which the disk of this node can go
+// back in time.
+func (*Client) Locate(int64, int64) (inplace.Place, bool) { return inplace.Place{}, false }
 
 // Sync calls done when all answered writes are durable.
 func (r *Route) Sync(done func(error)) {

@@ -99,7 +99,7 @@ func (s *session) greet(r *bufio.Reader, w *bufio.Writer) error {
 		return errors.Join(err, w.Flush())
 	}
 	layout := s.Layout()
-	answer.Boot = BootOf(s.writerLock.node)
+	answer.Boot = bootOf(s.writerLock.node)
 	answer.Layout = layout.String()
 	answer.MinBlock = s.MinBlock()
 	answer.FastZeroes = s.FastZeroes()

@@ -19,6 +19,7 @@ import (
 	"mars/device/nbd"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/sys/inplace"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/wait"
 )
@@ -318,3 +319,5 @@ func (w *world) read(from device.Space, want ...byte) error {
 	}
 	return err
 }
+
+func (*engine) Locate(int64, int64) (inplace.Place, bool) { return inplace.Place{}, false }

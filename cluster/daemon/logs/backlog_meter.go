@@ -16,8 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package measures on a primary how the backlog of each member changes, and publishes that for the forecast of
-// package status. It counts bytes of log by the links of the members, so it works for those of any release.
+// The code in backlog*.go measures on a primary how the backlog of each member changes, and publishes that for the
+// forecast of package status. It counts bytes of log by the links of the members, so it works for those of any release.
 
 // interval is the least time between two measurements.
 const interval = 900 * time.Millisecond
@@ -32,7 +32,7 @@ type BacklogConfig struct {
 // BacklogMeter measures the backlogs of one resource in the rounds of its worker. It implements replica.Part.
 type BacklogMeter struct {
 	replica.NopPart
-	r         *replica.Local
+	r         *replica.Replica
 	cfg       BacklogConfig
 	replayLag time.Duration // see ratesOf
 
@@ -45,12 +45,12 @@ type BacklogMeter struct {
 }
 
 // NewBacklogMeter returns the Meter of a resource.
-func NewBacklogMeter(r *replica.Local, cfg BacklogConfig) *BacklogMeter {
+func NewBacklogMeter(r *replica.Replica, cfg BacklogConfig) *BacklogMeter {
 	return &BacklogMeter{r: r, cfg: cfg, replayLag: longWindow/2 + 2*cfg.WritebackAge, published: true}
 }
 
 // Finish measures and publishes.
-func (m *BacklogMeter) Finish(s *symlinktree.Snapshot, f *plan.Input, _ message.Set) {
+func (m *BacklogMeter) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	logs := f.Mode == plan.ModeLogging && f.LogState != plan.LogBypassed
 	if !logs || !m.r.Member() {
 		m.Close()

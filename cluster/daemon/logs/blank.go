@@ -16,9 +16,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package lets other nodes tell that a new resource is still blank. It publishes the position up to which
-// the logs have only barriers and no writes. Package unwritten reads the result. The check stops for good after the
-// first write.
+// This file lets other nodes tell that a new resource is still blank. It publishes the position up to which the logs
+// have only barriers and no writes. Package diskstate reads the result. The check stops for good after the first write.
 
 // maxScan is the length of the longest log that a round reads, in bytes. A longer one counts as written.
 const maxScan = 256 << 10
@@ -29,18 +28,18 @@ var errWritten = errors.New("the log has a write")
 type BlankCheck struct {
 	replica.NopPart
 	ctx     context.Context
-	local   *replica.Local
+	local   *replica.Replica
 	scanned logfile.Position
 	written bool
 }
 
 // NewBlankCheck returns the part of a replica. ctx ends its reads.
-func NewBlankCheck(ctx context.Context, local *replica.Local) *BlankCheck {
+func NewBlankCheck(ctx context.Context, local *replica.Replica) *BlankCheck {
 	return &BlankCheck{ctx: ctx, local: local}
 }
 
 // Finish extends the published position to the published length of the current log, which is durable.
-func (p *BlankCheck) Finish(_ *symlinktree.Snapshot, f *plan.Input, _ message.Set) {
+func (p *BlankCheck) Finish(_ *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	if p.written || f.Mode != plan.ModeLogging {
 		return
 	}
@@ -62,10 +61,10 @@ func (p *BlankCheck) Finish(_ *symlinktree.Snapshot, f *plan.Input, _ message.Se
 	}
 }
 
-// WithdrawDiscarded deletes a published position that lies ahead of a replica, before that leaves the log current and
+// withdrawDiscarded deletes a published position that lies ahead of a replica, before that leaves the log current and
 // begins to write next. The position belongs to a discarded branch, and a log with data can get the same name. The caller
 // makes the deletion durable before the first write.
-func WithdrawDiscarded(local *replica.Local, current, next logfile.Name) error {
+func withdrawDiscarded(local *replica.Replica, current, next logfile.Name) error {
 	link := schema.Unwritten.Of(local.Res, local.Node)
 	proven := link.Get(local.Tree)
 	isAhead := proven.Log.Seq > current.Seq || (proven.Log == next && proven.Offset > 0)

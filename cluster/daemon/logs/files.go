@@ -18,7 +18,7 @@ import (
 	"mars/logfile"
 )
 
-// This part of the package manages the logfiles of a resource on this node. It lists them for the planner, repairs damaged
+// The code in files*.go manages the logfiles of a resource on this node. It lists them for the planner, repairs damaged
 // copies, sets the logs of discarded branches aside, and deletes those that are not needed.
 
 // FilesConfig has the settings and the parts that Files needs.
@@ -34,7 +34,7 @@ type FilesConfig struct {
 // Files opens, lists, repairs and removes the logfiles of a resource. The goroutine of the worker and its transition
 // call the methods.
 type Files struct {
-	*replica.Local
+	*replica.Replica
 	cfg   FilesConfig
 	fetch *fetch.Fetcher
 
@@ -46,8 +46,8 @@ type Files struct {
 }
 
 // NewFiles returns the logfiles of a resource; they are not open yet.
-func NewFiles(r *replica.Local, cfg FilesConfig) *Files {
-	return &Files{Local: r, cfg: cfg, fetch: cfg.Fetcher, rewriteRetry: cfg.Retry}
+func NewFiles(r *replica.Replica, cfg FilesConfig) *Files {
+	return &Files{Replica: r, cfg: cfg, fetch: cfg.Fetcher, rewriteRetry: cfg.Retry}
 }
 
 // listing has the logfiles as the rounds have found them. A round checks only those in use, and lists the
@@ -80,7 +80,7 @@ func (ls *Files) AddFacts(f *plan.Facts, chain *logfile.Chain) {
 	look := slices.Concat(chain.Used(), l.recheck, ls.polledLogs())
 	l.recheck = nil
 	var copies []logfile.Info
-	known, from := l.firsts, ls.Intent().Pos.Seq
+	known, from := l.firsts, ls.MemberState().Pos.Seq
 	seen := func(i logfile.Info) {
 		if i.Name.Host != ls.Node {
 			copies = append(copies, i)

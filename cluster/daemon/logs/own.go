@@ -19,13 +19,12 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package finds the real end of the logs that this node has written. After a crash they can be longer than
-// their version links say, or end in a torn record. Until their end is published, no peer can know that it has all
-// writes.
+// This file finds the real end of the logs that this node has written. After a crash they can be longer than their
+// version links say, or end in a torn record. Until their end is published, no peer can know that it has all writes.
 
 // Recovery finds and publishes the ends of the logs that this node has written.
 type Recovery struct {
-	*replica.Local
+	*replica.Replica
 	versions *Versions
 
 	recovered       atomic.Bool // their real end is known; before, peers get only what was published
@@ -39,8 +38,8 @@ type Recovery struct {
 }
 
 // NewRecovery returns the Recovery of a resource, which has not found any end yet.
-func NewRecovery(r *replica.Local, links *Versions) *Recovery {
-	return &Recovery{Local: r, versions: links}
+func NewRecovery(r *replica.Replica, links *Versions) *Recovery {
+	return &Recovery{Replica: r, versions: links}
 }
 
 // Recovered reports whether the real end of the logs is known. It can be called from any goroutine.
@@ -261,7 +260,7 @@ func (o *Recovery) EndKnown(s *symlinktree.Snapshot) bool {
 
 // AllPublished reports whether this node's logs end where the version links say. That is all that a node without its
 // disk can tell, because it cannot recover them.
-func (o *Recovery) AllPublished(s *symlinktree.Snapshot, f plan.Input) bool {
+func (o *Recovery) AllPublished(s *symlinktree.Snapshot, f plan.Facts) bool {
 	newest := history.Read(s, o.Res).Newest(o.Node)
 	l, exists := f.FindLog(newest.Log)
 	linksTrusted := plan.PeersOf(&f).Heard && !f.Unconfirmed

@@ -17,8 +17,8 @@ import (
 	"mars/logfile"
 )
 
-// This part of the package takes the engine of a resource from one log to the next: in replay, at a promotion, at a rotation,
-// and at the start of emergency mode.
+// The code in switcher*.go takes the engine of a resource from one log to the next: in replay, at a promotion, at a
+// rotation, and at the start of emergency mode.
 
 // SwitcherConfig has the parts that take part in a change of the log.
 type SwitcherConfig struct {
@@ -35,7 +35,7 @@ type SwitcherConfig struct {
 // Switcher changes the log of the engine, and publishes each change in an order that a crash can interrupt. Its methods
 // run in the transition of the worker, except ReportRemovedLog.
 type Switcher struct {
-	*replica.Local
+	*replica.Replica
 	cfg SwitcherConfig
 
 	removed  removedLog
@@ -43,8 +43,8 @@ type Switcher struct {
 }
 
 // NewSwitcher returns the Switcher of a resource.
-func NewSwitcher(r *replica.Local, cfg SwitcherConfig) *Switcher {
-	return &Switcher{Local: r, cfg: cfg}
+func NewSwitcher(r *replica.Replica, cfg SwitcherConfig) *Switcher {
+	return &Switcher{Replica: r, cfg: cfg}
 }
 
 // replacePause is the least time between two replacements of a failed log, because the next one can fail at once, too.
@@ -128,7 +128,7 @@ func (sw *Switcher) StartLogging(next logfile.Name) (apply func(), err error) {
 	if err := sw.cfg.Versions.DeleteAfter(next); err != nil {
 		return nil, err
 	}
-	if err := WithdrawDiscarded(sw.Local, cur, next); err != nil {
+	if err := withdrawDiscarded(sw.Replica, cur, next); err != nil {
 		return nil, err
 	}
 	if cur == next {

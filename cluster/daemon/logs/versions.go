@@ -17,12 +17,12 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package publishes which logs this node has of a resource. Peers build their history on these links, and
-// delete logs by them, so a link never shows more than is durable here.
+// The code in versions*.go publishes which logs this node has of a resource. Peers build their history on these links,
+// and delete logs by them, so a link never shows more than is durable here.
 
 // Versions publishes which logs this node has: its version links, and the lineage links of its own logs.
 type Versions struct {
-	*replica.Local
+	*replica.Replica
 	fetch    *fetch.Fetcher
 	interval time.Duration // shortest time between two changes of a length
 
@@ -33,8 +33,8 @@ type Versions struct {
 }
 
 // NewVersions returns the Publisher of a resource. It publishes a growing length at most once in interval.
-func NewVersions(r *replica.Local, fetcher *fetch.Fetcher, interval time.Duration) *Versions {
-	return &Versions{Local: r, fetch: fetcher, interval: interval}
+func NewVersions(r *replica.Replica, fetcher *fetch.Fetcher, interval time.Duration) *Versions {
+	return &Versions{Replica: r, fetch: fetcher, interval: interval}
 }
 
 // NoteBranch notes where the followed history leaves the log that replay is in; zero if it does not.
@@ -57,7 +57,7 @@ func (vs *Versions) PublishLength(log logfile.Name) error {
 // Publish writes this node's version link of a log whose length here is pos. The link follows from the lineage
 // of the log, and so does the final link of the log before.
 func (vs *Versions) Publish(log logfile.Name, pos int64) error {
-	link, recorded, err := vs.lineageOf(log)
+	link, recorded, err := vs.ensureLineage(log)
 	if err != nil {
 		return err
 	}
@@ -219,7 +219,7 @@ func (vs *Versions) AnnounceGap(next logfile.Name) error {
 	if err := vs.DeleteAfter(logfile.Name{Seq: eng.Status().Current.Seq, Host: node}); err != nil {
 		return err
 	}
-	if err := WithdrawDiscarded(vs.Local, eng.Status().Current, next); err != nil {
+	if err := withdrawDiscarded(vs.Replica, eng.Status().Current, next); err != nil {
 		return err
 	}
 	gap := vs.gapBefore(next)

@@ -25,9 +25,14 @@ func (vs *Versions) OpenTracker(s *symlinktree.Snapshot, chain *logfile.Chain, e
 	return t
 }
 
-// lineageOf returns the lineage link of the log that this node has under a name; ok is false if there is none. For a
-// log that this node writes, the engine has the lineage, and lineageOf publishes the link if that is missing or wrong.
-func (vs *Versions) lineageOf(log logfile.Name) (link lineage.Link, ok bool, err error) {
+// ensureLineage returns the lineage link of the log that this node has under a name; ok is false if there is none.
+//
+// The link tells which log and position a log continues. Its origin is the first record of the log, so only the writer
+// can publish it. For the log of another node, ensureLineage reads the tree, and ignores a link that describes another
+// log of the same name. For a log of this node, the record decides, because a crash can come between the record and the
+// link, and a discarded log can have left its link behind. If the link is missing or differs, ensureLineage publishes
+// two links: first the final version link of the log before, and then the lineage link, which quotes that one.
+func (vs *Versions) ensureLineage(log logfile.Name) (link lineage.Link, ok bool, err error) {
 	link, ok = vs.History().Lineage(log)
 	if log.Host != vs.Node {
 		return link, ok && log != vs.fetch.OtherLog(vs.Links()), nil

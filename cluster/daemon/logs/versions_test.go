@@ -20,7 +20,7 @@ func TestRelinkAfterLeaving(t *testing.T) {
 	if err := tree.Set(schema.Size.Of(r.Res).Path, "4096"); err != nil {
 		t.Fatal(err)
 	}
-	vs := NewVersions(&replica.Local{Replica: r.Init()}, nil, time.Second)
+	vs := NewVersions(r.Init(), nil, time.Second)
 	link := symlinktree.NewVersion(1, "a", 5, "")
 	for _, member := range []bool{false, true} {
 		if member {

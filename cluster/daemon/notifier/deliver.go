@@ -11,7 +11,7 @@ import (
 	"mars/internal/format/input"
 )
 
-// This part of the package makes one attempt to hand a notification to a destination.
+// The code in deliver*.go makes one attempt to hand a notification to a destination.
 //
 // # Guarantees
 //

@@ -1,16 +1,15 @@
 package notifier
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
+
+	"mars/internal/sys/linux"
 )
 
 // programPath is the PATH of a program, which inherits nothing from marsd: its environment can have the cluster secret.
@@ -26,30 +25,20 @@ const maxOutput = 400
 // children stay, because a sendmail can deliver in the background.
 func run(ctx context.Context, line, env []string, stdin []byte) (output string, err error) {
 	name := filepath.Base(line[0])
-	var printed tail
-	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Env = append([]string{programPath}, env...)
-	cmd.Dir = "/"
-	cmd.Stdin = bytes.NewReader(stdin)
-	cmd.Stdout = &printed
-	cmd.Stderr = &printed
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	cmd.WaitDelay = outputDelay
-	if err := cmd.Start(); err != nil {
+	program := linux.Program{Line: line, Env: append([]string{programPath}, env...), Stdin: stdin,
+		Output: &linux.Tail{Limit: maxOutput}, OutputDelay: outputDelay, KeepsChildren: true}
+	state, err := program.Run(ctx)
+	if err != nil {
 		return "", fmt.Errorf("%s cannot be started: %w", name, rootCause(err))
 	}
-	// The program has inherited the protection of marsd from the OOM killer.
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte("0"), 0)
-	_ = cmd.Wait() // ProcessState has the result
-
+	printed := strings.TrimSpace(oneLine(strings.ToValidUTF8(program.Output.String(), "?")))
 	switch {
-	case cmd.ProcessState != nil && cmd.ProcessState.Success():
+	case state.Success():
 		return "", nil
 	case ctx.Err() != nil:
-		return printed.String(), errTimeout
+		return printed, errTimeout
 	}
-	return printed.String(), fmt.Errorf("%s has failed with %s", name, cmd.ProcessState)
+	return printed, fmt.Errorf("%s has failed with %s", name, state)
 }
 
 func rootCause(err error) error {
@@ -57,17 +46,4 @@ func rootCause(err error) error {
 		return errno
 	}
 	return err
-}
-
-// tail keeps the end of an output.
-type tail struct{ text []byte }
-
-func (t *tail) Write(p []byte) (int, error) {
-	t.text = append(t.text, p...)
-	t.text = t.text[max(0, len(t.text)-maxOutput):]
-	return len(p), nil
-}
-
-func (t *tail) String() string {
-	return strings.TrimSpace(oneLine(strings.ToValidUTF8(string(t.text), "?")))
 }

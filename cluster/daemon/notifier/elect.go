@@ -45,7 +45,7 @@ func (o *outbox) needsObserver() bool {
 // elect adopts the ledgers of the other full nodes, and chooses the senders. This node counts even if it cannot write
 // its tree, because the others may have the same fault.
 func (n *Notifier) elect(c *status.Context) {
-	others := make(map[string][]Candidate) // by ID
+	others := make(map[string][]candidate) // by ID
 	for _, host := range status.Hosts(c.Tree) {
 		if host == n.Node || trust.StandingOf(c.Tree, host) != trust.Member {
 			continue
@@ -55,14 +55,14 @@ func (n *Notifier) elect(c *status.Context) {
 				o.adopt(state.Ledger)
 			}
 			if !c.Silent(host) && c.TreeFault(host) == "" {
-				others[id] = append(others[id], Candidate{Node: host, Failing: state.Error != ""})
+				others[id] = append(others[id], candidate{Node: host, Failing: state.Error != ""})
 			}
 		}
 	}
 	for id, o := range n.outboxes {
 		o.adopt(schema.Notifier.Of(n.Node, id).Get(c.Tree).Ledger) // in case the file was lost
-		own := Candidate{Node: n.Node, Backup: trust.IsBackup(c.Tree, n.Node), Failing: o.Error != ""}
-		o.sends = ChooseSender(append(others[id], own), o.Told.Sender) == n.Node
+		own := candidate{Node: n.Node, Backup: trust.IsBackup(c.Tree, n.Node), Failing: o.Error != ""}
+		o.sends = chooseSender(append(others[id], own), o.Told.Sender) == n.Node
 	}
 }
 

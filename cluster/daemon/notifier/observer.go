@@ -27,7 +27,7 @@ type observer struct {
 	Config
 	Settings
 	started time.Time // when the node began to listen to its peers
-	watch   *Watch
+	watch   *watch
 	waiting bool // for a message to become due; look resets it
 
 	events      *eventlog.Follower
@@ -44,7 +44,7 @@ type observer struct {
 
 func newObserver(cfg Config, s Settings, started time.Time) *observer {
 	events := eventlog.At(cfg.FS, cfg.Tree.Root(), cfg.Node).Follow(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Failover}})
-	return &observer{Config: cfg, Settings: s, started: started, watch: NewWatch(cfg.Node, s.Delay), events: events, urgent: true}
+	return &observer{Config: cfg, Settings: s, started: started, watch: newWatch(cfg.Node, s.Delay), events: events, urgent: true}
 }
 
 // look reports whether it has made a new observation.

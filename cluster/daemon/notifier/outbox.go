@@ -105,10 +105,10 @@ func (o *outbox) next() *message.Notice {
 
 // adopt continues with what another node has delivered. That node has announced the problems of the queue, too.
 func (o *outbox) adopt(other schema.Ledger) {
-	if !HasNews(other, o.Told) {
+	if !hasNews(other, o.Told) {
 		return
 	}
-	o.Told = MergeMessages(o.Told, other)
+	o.Told = mergeMessages(o.Told, other)
 	o.Queue = nil
 	o.Dropped = 0
 	o.unsaved = true
@@ -151,7 +151,7 @@ func (o *outbox) setError(text string) {
 // link returns what the other nodes get to know. A ledger that does not fit is shortened.
 func (o *outbox) link(node string) (path, text string) {
 	state := schema.NotifierState{Name: o.to.String(), Error: o.Error, Ledger: o.Told}
-	for shortened := true; ; state.Ledger, shortened = Shorten(state.Ledger) {
+	for shortened := true; ; state.Ledger, shortened = shorten(state.Ledger) {
 		path, text = schema.Notifier.Of(node, o.to.ID).To(state)
 		if len(text) < symlinktree.MaxValue || !shortened {
 			return path, text

@@ -22,7 +22,7 @@ const (
 const timeLayout = "2006-01-02 15:04:05 MST"
 
 // compose returns the message with this news. before and after are the ledgers around it.
-func (w *Watch) compose(list []news, before, after schema.Ledger) *message.Notice {
+func (w *watch) compose(list []news, before, after schema.Ledger) *message.Notice {
 	m := &message.Notice{ID: fmt.Sprintf("%s-%d-%d", w.node, w.Time.Unix(), after.Version[w.node]), Cluster: w.Cluster,
 		Node: w.node, Time: w.Time.Truncate(time.Second)}
 	var failovers []SeenFailover
@@ -46,8 +46,8 @@ func (w *Watch) compose(list []news, before, after schema.Ledger) *message.Notic
 	return m
 }
 
-// TestMessage returns the message of marsadm notify-test.
-func TestMessage(cluster, node string, now time.Time) *message.Notice {
+// testMessage returns the message of marsadm notify-test.
+func testMessage(cluster, node string, now time.Time) *message.Notice {
 	m := &message.Notice{Subject: "MARS test message from " + node, Kind: message.NoticeTest, Level: status.Info.String(),
 		ID: fmt.Sprintf("%s-%d-test", node, now.Unix()), Cluster: cluster, Node: node, Time: now.Truncate(time.Second)}
 	m.Text = m.Subject + "\n\nNotifications from this node arrive here.\n\n" + signature(m)
@@ -69,7 +69,7 @@ func truncate[T any](list *[]T) (omitted int) {
 	return omitted
 }
 
-func (w *Watch) endText(key string, told schema.ToldProblem) string {
+func (w *watch) endText(key string, told schema.ToldProblem) string {
 	inCluster := slices.ContainsFunc(w.Summary.Nodes, func(n status.NodeSummary) bool { return n.Host == told.Host })
 	switch {
 	case key != nodeKey(outageKind, told.Host):
@@ -160,7 +160,7 @@ func andMore(count int) string {
 }
 
 // text returns the message for people. open is the number of announced problems that are not over.
-func (w *Watch) text(m *message.Notice, omitted, open int) string {
+func (w *watch) text(m *message.Notice, omitted, open int) string {
 	paragraphs := []string{m.Subject}
 	for _, p := range m.Problems {
 		paragraphs = append(paragraphs, problemText(p.Level, p))

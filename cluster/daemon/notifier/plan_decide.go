@@ -15,8 +15,8 @@ import (
 // reminderInterval is how often a critical problem is repeated.
 const reminderInterval = 24 * time.Hour
 
-// Decision is what a destination gets now.
-type Decision struct {
+// decision is what a destination gets now.
+type decision struct {
 	Message *message.Notice // nil: nothing
 	Ledger  schema.Ledger   // after that message
 	Waiting bool            // a message can become due soon, without a change in the cluster
@@ -33,20 +33,20 @@ type news struct {
 }
 
 // Decide compares the last observation with what a destination has been told.
-func (w *Watch) Decide(to conf.Destination, ledger schema.Ledger) Decision {
+func (w *watch) Decide(to conf.Destination, ledger schema.Ledger) decision {
 	all := slices.Concat(w.newProblems(to, ledger), w.newFailovers(ledger), w.endedProblems(ledger))
 	due := lists.Filter(all, func(n news) bool { return n.due <= w.Now })
 	if len(due) == 0 || w.waitsForMore(all, due) {
 		soon := slices.ContainsFunc(all, func(n news) bool { return n.due <= w.Now+w.delay })
-		return Decision{Ledger: ledger, Waiting: soon || w.outageIsNear()}
+		return decision{Ledger: ledger, Waiting: soon || w.outageIsNear()}
 	}
 	due = w.withRelated(all, due)
 	next := w.record(ledger, due)
-	return Decision{Message: w.compose(due, ledger, next), Ledger: next, Waiting: true}
+	return decision{Message: w.compose(due, ledger, next), Ledger: next, Waiting: true}
 }
 
 // outageIsNear reports whether a node has been unreachable so briefly that status may not call it a problem yet.
-func (w *Watch) outageIsNear() bool {
+func (w *watch) outageIsNear() bool {
 	limit := time.Duration(status.DefaultLimits().Silent.Warn)*time.Second + w.gatherTime()
 	for _, silence := range w.silence {
 		if 0 < silence && silence < limit {
@@ -57,13 +57,13 @@ func (w *Watch) outageIsNear() bool {
 }
 
 // waitsForMore reports whether further news becomes due in time to join the message.
-func (w *Watch) waitsForMore(all, due []news) bool {
+func (w *watch) waitsForMore(all, due []news) bool {
 	deadline := slices.Min(lists.Map(due, func(n news) time.Duration { return n.latest }))
 	return slices.ContainsFunc(all, func(n news) bool { return n.due > w.Now && n.due <= deadline })
 }
 
 // withRelated adds the news that would otherwise cause a second message about the same incident.
-func (w *Watch) withRelated(all, due []news) []news {
+func (w *watch) withRelated(all, due []news) []news {
 	incidents := make(map[string]bool)
 	for _, n := range due {
 		if n.kind == message.NoticeProblem && w.topics[n.key].incident != "" {
@@ -77,7 +77,7 @@ func (w *Watch) withRelated(all, due []news) []news {
 }
 
 // newProblems returns the problems that are new, worse than announced, or critical for another day.
-func (w *Watch) newProblems(to conf.Destination, ledger schema.Ledger) (list []news) {
+func (w *watch) newProblems(to conf.Destination, ledger schema.Ledger) (list []news) {
 	for _, key := range slices.Sorted(maps.Keys(w.topics)) {
 		t := w.topics[key]
 		told, isTold := ledger.Open[key]
@@ -107,7 +107,7 @@ func (t *topic) isWorseThan(told schema.ToldProblem) bool {
 }
 
 // newFailovers lets a failover wait for the message about the outage that has caused it.
-func (w *Watch) newFailovers(ledger schema.Ledger) (list []news) {
+func (w *watch) newFailovers(ledger schema.Ledger) (list []news) {
 	for _, f := range w.untoldFailovers(ledger) {
 		n := news{kind: message.NoticeFailover, failover: f, due: w.failovers[f.key()] + w.failoverDelay()}
 		if silence, silent := w.silence[f.From]; silent {
@@ -121,7 +121,7 @@ func (w *Watch) newFailovers(ledger schema.Ledger) (list []news) {
 }
 
 // endedProblems returns the announced problems that are gone. Their end waits for the problems that can follow them.
-func (w *Watch) endedProblems(ledger schema.Ledger) (list []news) {
+func (w *watch) endedProblems(ledger schema.Ledger) (list []news) {
 	for _, key := range slices.Sorted(maps.Keys(ledger.Open)) {
 		_, unknown := w.silence[ledger.Open[key].Host] // its problems are out of sight
 		if w.topics[key] != nil || w.expected[key] || unknown {
@@ -141,7 +141,7 @@ func (w *Watch) endedProblems(ledger schema.Ledger) (list []news) {
 const maxToldText = 160
 
 // record returns the ledger after a message with this news.
-func (w *Watch) record(ledger schema.Ledger, list []news) schema.Ledger {
+func (w *watch) record(ledger schema.Ledger, list []news) schema.Ledger {
 	next := successor(ledger, w.node)
 	for _, n := range list {
 		switch n.kind {

@@ -121,10 +121,10 @@ type story struct {
 func (s story) play() string {
 	var sent []string
 	var ledger schema.Ledger
-	w := NewWatch("a", conf.DefaultNotifyDelay)
+	w := newWatch("a", conf.DefaultNotifyDelay)
 	for at := time.Duration(0); at < max(s.length, hour); at += look {
 		if at == s.takeover && at > 0 {
-			w = NewWatch("c", conf.DefaultNotifyDelay)
+			w = newWatch("c", conf.DefaultNotifyDelay)
 		}
 		w.Observe(observe(at, s.facts))
 		if at == 0 {
@@ -229,7 +229,7 @@ func TestStories(t *testing.T) {
 
 // After a power failure of the whole cluster, the other nodes seem to have been down for hours.
 func TestOutageCountsFromOwnStart(t *testing.T) {
-	w := NewWatch("a", conf.DefaultNotifyDelay)
+	w := newWatch("a", conf.DefaultNotifyDelay)
 	for now, wantMessage := range []bool{false, false, true} {
 		o := observe(5*hour, []fact{outage(0, never, "b")})
 		o.Now = time.Duration(now) * 30 * second
@@ -241,8 +241,8 @@ func TestOutageCountsFromOwnStart(t *testing.T) {
 }
 
 // confirmed returns a watch that has seen the facts for long enough.
-func confirmed(facts ...fact) *Watch {
-	w := NewWatch("a", conf.DefaultNotifyDelay)
+func confirmed(facts ...fact) *watch {
+	w := newWatch("a", conf.DefaultNotifyDelay)
 	w.Observe(observe(0, facts))
 	w.Observe(observe(time.Minute, facts))
 	return w
@@ -267,7 +267,7 @@ func TestWaiting(t *testing.T) {
 }
 
 func TestFailingDestination(t *testing.T) {
-	w := confirmed(problem(0, never, status.Warning, status.NotifyFailing, "b"), func(_ time.Duration, o *Observation) {
+	w := confirmed(problem(0, never, status.Warning, status.CondNotifyFailing.Name, "b"), func(_ time.Duration, o *Observation) {
 		o.Summary.Problems[0].Link = schema.Notifier.Of("b", webhook.ID).Path
 	})
 	for to, isTold := range map[conf.Destination]bool{

@@ -6,14 +6,14 @@ import (
 	"mars/internal/format/schema"
 )
 
-// MergeMessages returns the ledger that follows from two. If one is a later version of the other, that is the result.
+// mergeMessages returns the ledger that follows from two. If one is a later version of the other, that is the result.
 // Otherwise both sides of a partition have sent messages, and the result has the problems of both, so that each of them
 // gets its end.
-func MergeMessages(own, other schema.Ledger) schema.Ledger {
+func mergeMessages(own, other schema.Ledger) schema.Ledger {
 	switch {
-	case !HasNews(other, own):
+	case !hasNews(other, own):
 		return own
-	case !HasNews(own, other):
+	case !hasNews(own, other):
 		return other
 	}
 	both := clone(own)
@@ -34,8 +34,8 @@ func MergeMessages(own, other schema.Ledger) schema.Ledger {
 	return both
 }
 
-// HasNews reports whether a ledger has a change that known lacks.
-func HasNews(ledger, known schema.Ledger) bool {
+// hasNews reports whether a ledger has a change that known lacks.
+func hasNews(ledger, known schema.Ledger) bool {
 	for node, count := range ledger.Version {
 		if count > known.Version[node] {
 			return true
@@ -64,9 +64,9 @@ func copyOf[V any](from map[string]V) map[string]V {
 	return to
 }
 
-// Shorten returns a smaller ledger: first without texts, then with fewer problems, then with fewer failovers. A node
+// shorten returns a smaller ledger: first without texts, then with fewer problems, then with fewer failovers. A node
 // that continues with it repeats what is missing. ok is false if nothing is left to remove.
-func Shorten(ledger schema.Ledger) (shorter schema.Ledger, ok bool) {
+func shorten(ledger schema.Ledger) (shorter schema.Ledger, ok bool) {
 	shorter = clone(ledger)
 	for key, told := range shorter.Open {
 		ok = ok || told.Text != ""

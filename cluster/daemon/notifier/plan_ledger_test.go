@@ -13,7 +13,7 @@ func TestMerge(t *testing.T) {
 	ofA := successor(common, "a")
 	delete(ofA.Open, "old")
 	ofA.Open["down b"] = schema.ToldProblem{Host: "b"}
-	for _, merged := range []schema.Ledger{MergeMessages(common, ofA), MergeMessages(ofA, common)} {
+	for _, merged := range []schema.Ledger{mergeMessages(common, ofA), mergeMessages(ofA, common)} {
 		if !reflect.DeepEqual(merged, ofA) {
 			t.Errorf("the later version does not win: %+v", merged)
 		}
@@ -22,8 +22,8 @@ func TestMerge(t *testing.T) {
 	ofB := successor(common, "b")
 	ofB.Open["down a"] = schema.ToldProblem{Host: "a"}
 	ofB.Failovers["b"] = schema.ToldFailover{ID: "1", Time: 1}
-	both := MergeMessages(ofA, ofB)
-	if !reflect.DeepEqual(both, MergeMessages(ofB, ofA)) || HasNews(ofA, both) || HasNews(ofB, both) {
+	both := mergeMessages(ofA, ofB)
+	if !reflect.DeepEqual(both, mergeMessages(ofB, ofA)) || hasNews(ofA, both) || hasNews(ofB, both) {
 		t.Errorf("the sides of a partition do not agree: %+v", both)
 	}
 	if both.Open["down a"].Host != "a" || both.Open["down b"].Host != "b" || both.Failovers["b"].ID != "1" {
@@ -32,22 +32,22 @@ func TestMerge(t *testing.T) {
 }
 
 func TestSender(t *testing.T) {
-	a, b, c := Candidate{Node: "a"}, Candidate{Node: "b"}, Candidate{Node: "c"}
-	failingA, failingB := Candidate{Node: "a", Failing: true}, Candidate{Node: "b", Failing: true}
-	backupA := Candidate{Node: "a", Backup: true}
+	a, b, c := candidate{Node: "a"}, candidate{Node: "b"}, candidate{Node: "c"}
+	failingA, failingB := candidate{Node: "a", Failing: true}, candidate{Node: "b", Failing: true}
+	backupA := candidate{Node: "a", Backup: true}
 	for name, tt := range map[string]struct {
-		candidates []Candidate
+		candidates []candidate
 		last, want string
 	}{
-		"the first name":           {[]Candidate{c, a, b}, "", "a"},
-		"the last sender stays":    {[]Candidate{a, b}, "b", "b"},
-		"it is unreachable":        {[]Candidate{c, b}, "a", "b"},
-		"it cannot deliver":        {[]Candidate{failingA, c}, "a", "c"},
-		"nobody can deliver":       {[]Candidate{failingA, failingB}, "b", "b"},
-		"a backup node yields":     {[]Candidate{backupA, failingB}, "a", "b"},
-		"a backup node is cut off": {[]Candidate{backupA}, "b", "a"},
+		"the first name":           {[]candidate{c, a, b}, "", "a"},
+		"the last sender stays":    {[]candidate{a, b}, "b", "b"},
+		"it is unreachable":        {[]candidate{c, b}, "a", "b"},
+		"it cannot deliver":        {[]candidate{failingA, c}, "a", "c"},
+		"nobody can deliver":       {[]candidate{failingA, failingB}, "b", "b"},
+		"a backup node yields":     {[]candidate{backupA, failingB}, "a", "b"},
+		"a backup node is cut off": {[]candidate{backupA}, "b", "a"},
 	} {
-		if got := ChooseSender(tt.candidates, tt.last); got != tt.want {
+		if got := chooseSender(tt.candidates, tt.last); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}

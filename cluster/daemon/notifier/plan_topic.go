@@ -15,12 +15,12 @@ import (
 // Conditions that need special treatment. Each other warning and each other critical condition is announced.
 var (
 	// work that marsd completes by itself; other conditions tell when it stalls
-	progressConditions = []string{"sync-running", "sync-starting", "sync-queued", "not-consistent", "volume-copying",
-		"rewind-running", "kept-state-restoring", "split-brain-rejoins"}
+	progressConditions = []string{status.CondSyncRunning.Name, status.CondSyncStarting.Name, status.CondSyncQueued.Name, status.CondNotConsistent.Name, status.CondVolumeCopying.Name,
+		status.CondRewindRunning.Name, status.CondKeptStateRestoring.Name, status.CondSplitBrainRejoins.Name}
 	// expected while a copy of the resource is syncing or switched off for maintenance
-	shortageConditions = []string{"copies-missing", "copies-not-spread", "copies-surplus", "no-standby", "move-unfinished"}
+	shortageConditions = []string{status.CondCopiesMissing.Name, status.CondCopiesNotSpread.Name, status.CondCopiesSurplus.Name, status.CondNoStandby.Name, status.CondMoveUnfinished.Name}
 	// expected while a node catches up after its return, and during a burst of writes
-	lagConditions = []string{"behind", "not-replayed", "backlog", "replica-behind", "replica-not-replayed"}
+	lagConditions = []string{status.CondBehind.Name, status.CondNotReplayed.Name, status.CondBacklog.Name, status.CondReplicaBehind.Name, status.CondReplicaNotReplayed.Name}
 )
 
 // topic is what one message begins and another ends: the outage of a node, or a condition of a host.
@@ -129,7 +129,7 @@ func (s *situation) addProblem(p status.FoldedProblem) {
 		return
 	}
 	destination := ""
-	if p.Condition == status.NotifyFailing {
+	if p.Condition == status.CondNotifyFailing.Name {
 		key = p.Link
 		destination = p.Link
 	}

@@ -9,8 +9,8 @@ import (
 	"mars/internal/format/schema"
 )
 
-// This part of the package decides which node sends which notification, and when. It has no I/O and no clock, and judges
-// nothing: the problems are those of marsadm status. See ../../daemon/notifier/DESIGN.md.
+// The code in plan*.go decides which node sends which notification, and when. It has no I/O and no clock, and judges
+// nothing: the problems are those of marsadm status. See docs/internals/design/notifier.md.
 
 // SeenFailover is an event of the event log.
 type SeenFailover struct {
@@ -31,8 +31,8 @@ type Observation struct {
 	Failovers []SeenFailover // in the order of their arrival
 }
 
-// Watch remembers since when problems and failovers have been seen. One serves all destinations of a node.
-type Watch struct {
+// watch remembers since when problems and failovers have been seen. One serves all destinations of a node.
+type watch struct {
 	node  string
 	delay time.Duration
 
@@ -52,20 +52,20 @@ type sighting struct {
 	resources   int
 }
 
-// NewWatch returns a watch for a node. delay is how long a problem has to last.
-func NewWatch(node string, delay time.Duration) *Watch {
-	return &Watch{node: node, delay: delay, sightings: make(map[string]*sighting), gone: make(map[string]time.Duration)}
+// newWatch returns a watch for a node. delay is how long a problem has to last.
+func newWatch(node string, delay time.Duration) *watch {
+	return &watch{node: node, delay: delay, sightings: make(map[string]*sighting), gone: make(map[string]time.Duration)}
 }
 
 // The times, which all follow from the delay. With its default, an outage is announced after 60 to 80 s.
-func (w *Watch) slowDelay() time.Duration     { return 15 * w.delay }
-func (w *Watch) endDelay() time.Duration      { return w.delay / 2 }
-func (w *Watch) failoverDelay() time.Duration { return w.delay / 4 }
-func (w *Watch) gatherTime() time.Duration    { return w.delay / 3 } // that a message waits for further news
-func (w *Watch) maxGap() time.Duration        { return w.delay / 4 } // in a problem that counts as lasting
+func (w *watch) slowDelay() time.Duration     { return 15 * w.delay }
+func (w *watch) endDelay() time.Duration      { return w.delay / 2 }
+func (w *watch) failoverDelay() time.Duration { return w.delay / 4 }
+func (w *watch) gatherTime() time.Duration    { return w.delay / 3 } // that a message waits for further news
+func (w *watch) maxGap() time.Duration        { return w.delay / 4 } // in a problem that counts as lasting
 
 // Observe takes the next observation.
-func (w *Watch) Observe(o Observation) {
+func (w *watch) Observe(o Observation) {
 	if w.situation == nil {
 		w.begun = o.Now
 	}
@@ -113,7 +113,7 @@ func (s *sighting) note(t *topic, now time.Duration) {
 func silentSince(now, silence time.Duration) time.Duration { return max(0, now-silence) }
 
 // confirmedAt returns when a topic has lasted long enough.
-func (w *Watch) confirmedAt(key string) time.Duration {
+func (w *watch) confirmedAt(key string) time.Duration {
 	if w.topics[key].slow {
 		return w.sightings[key].first + w.slowDelay()
 	}
@@ -122,7 +122,7 @@ func (w *Watch) confirmedAt(key string) time.Duration {
 
 // AllIsWell reports whether no problem has lasted long enough for a message. The failure of the destination with this
 // ID does not count.
-func (w *Watch) AllIsWell(id string) bool {
+func (w *watch) AllIsWell(id string) bool {
 	for key, t := range w.topics {
 		if destinationOf(t) != id && w.confirmedAt(key) <= w.Now {
 			return false
@@ -138,7 +138,7 @@ func destinationOf(t *topic) string {
 }
 
 // FirstLedger returns the ledger of a new destination. The failovers that are older than it are history.
-func (w *Watch) FirstLedger(age time.Duration) schema.Ledger {
+func (w *watch) FirstLedger(age time.Duration) schema.Ledger {
 	ledger := successor(schema.Ledger{}, w.node)
 	for _, f := range w.Failovers {
 		if f.Time.Before(w.Time.Add(-age)) {
@@ -154,7 +154,7 @@ func (f SeenFailover) markAfter(ledger schema.Ledger) schema.ToldFailover {
 
 // untoldFailovers returns those after the last announced one of each node. A clock can be set back, so times count only
 // for the events whose arrival this watch has not seen.
-func (w *Watch) untoldFailovers(ledger schema.Ledger) (list []SeenFailover) {
+func (w *watch) untoldFailovers(ledger schema.Ledger) (list []SeenFailover) {
 	reached := make(map[string]bool)
 	for _, f := range slices.Backward(w.Failovers) {
 		told := ledger.Failovers[f.Node]

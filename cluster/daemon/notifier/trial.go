@@ -20,7 +20,7 @@ func (n *Notifier) answerTest(ctx context.Context) {
 	n.testToken = token
 	n.testedAt = time.Now()
 	n.report(n.Tree.Unlink(request.Path))
-	m := TestMessage(schema.UUID.Get(n.Tree), n.Node, n.Now())
+	m := testMessage(schema.UUID.Get(n.Tree), n.Node, n.Now())
 	for _, o := range n.outboxes {
 		test := schema.NotifyResult{Token: token, Of: len(n.outboxes), Name: o.to.String()}
 		go n.attempt(ctx, result{outbox: o, message: m, test: test})

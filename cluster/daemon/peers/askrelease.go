@@ -17,6 +17,7 @@ import (
 // statusLinks are the links of the directory actual-H, as H itself has them.
 type statusLinks []transport.TreeEntry
 
+// entry returns the link or the tombstone at a path.
 func (list statusLinks) entry(path string) (transport.TreeEntry, bool) {
 	i := slices.IndexFunc(list, func(e transport.TreeEntry) bool { return e.Path == path })
 	if i < 0 {
@@ -25,7 +26,13 @@ func (list statusLinks) entry(path string) (transport.TreeEntry, bool) {
 	return list[i], true
 }
 
-// Get implements schema.Getter.
+// Entry implements schema.Reader.
+func (list statusLinks) Entry(path string) (symlinktree.Entry, bool) {
+	e, ok := list.entry(path)
+	return symlinktree.Entry{Path: e.Path, Value: e.Value, Stamp: symlinktree.Stamp(e.Stamp)}, ok
+}
+
+// Get implements schema.Reader.
 func (list statusLinks) Get(path string) (string, bool) {
 	e, ok := list.entry(path)
 	return e.Value, ok && e.Value != symlinktree.Deleted

@@ -1,5 +1,5 @@
 // Package peers connects a node with the other nodes of its cluster: it follows their trees, sends them its own, and
-// knows which of them are alive. Package merge decides which of their links the tree takes.
+// knows which of them are alive. The code in merge*.go decides which of their links the tree takes.
 //
 // A session (session.go) is a greeting (greeting.go), a comparison of digests (exchange.go), and then the peer's stream
 // of changes. feed.go is the other end of it. follow.go chooses the peers with which there are sessions.

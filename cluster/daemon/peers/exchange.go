@@ -134,7 +134,7 @@ func (in *intake) merge(ctx context.Context) error {
 		return err
 	}
 	in.entries = in.entries[:0]
-	if err != nil && !errors.Is(err, ErrMergeLimit) {
+	if err != nil && !errors.Is(err, errMergeLimit) {
 		in.failed = true
 	}
 	in.result.Ahead = max(in.result.Ahead, got.Ahead)
@@ -184,7 +184,7 @@ func (s *Set) merge(ctx context.Context, b MergeBatch) (MergeResult, error) {
 		return got, err
 	}
 	b.From.NoteUnstored(err)
-	if errors.Is(err, ErrMergeLimit) {
+	if errors.Is(err, errMergeLimit) {
 		s.quiet.Warn("limit "+from, "links of peer refused", logkey.Peer, from, logkey.Err, err)
 	} else if s.TreeFault().Text == "" { // else the cause is in the log already
 		s.log.Error("links of peer refused", logkey.Peer, from, logkey.Err, err)

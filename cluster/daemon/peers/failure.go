@@ -56,7 +56,7 @@ func failureReason(err error, other, ownKey string) message.Reason {
 	var op *net.OpError
 	r := message.Reason{Code: message.Other}
 	var otherKey *transport.KeyError
-	var otherRelease *ReleaseError
+	var otherRelease *releaseError
 	switch {
 	case errors.As(err, &otherRelease):
 		r = message.OtherRelease.With(message.Version, otherRelease.Release.Version).With(message.Older, otherRelease.Older())

@@ -24,7 +24,7 @@ func (g gate) Admit(c transport.Credential) error {
 	return g.admitRelease(c, "")
 }
 
-// admitRelease returns a *ReleaseError for a node of an incompatible release. addr is its address if the tree may lack
+// admitRelease returns a *releaseError for a node of an incompatible release. addr is its address if the tree may lack
 // that.
 func (g gate) admitRelease(c transport.Credential, addr string) error {
 	release := buildtag.Release{Version: c.Version, Level: buildtag.Level(c.Level)}
@@ -38,28 +38,28 @@ func (g gate) admitRelease(c transport.Credential, addr string) error {
 	if !known || release.IsCompatible() {
 		return nil
 	}
-	return &ReleaseError{Node: g.Node, Peer: c.Node, Release: release}
+	return &releaseError{Node: g.Node, Peer: c.Node, Release: release}
 }
 
-// ReleaseError is the refusal of a peer whose release is incompatible. It is a transport.ErrRelease. Its text has the
+// releaseError is the refusal of a peer whose release is incompatible. It is a transport.ErrRelease. Its text has the
 // advice, because the commands of an old release can show nothing else.
-type ReleaseError struct {
+type releaseError struct {
 	Node    string // this one
 	Peer    string
 	Release buildtag.Release // of the peer
 }
 
 // Older returns the node that needs an upgrade.
-func (e *ReleaseError) Older() string {
+func (e *releaseError) Older() string {
 	if e.Release.Level < buildtag.Current().Level {
 		return e.Peer
 	}
 	return e.Node
 }
 
-func (e *ReleaseError) Error() string {
+func (e *releaseError) Error() string {
 	return fmt.Sprintf("%s runs version %s, and %s runs version %s: %v; upgrade marsd on %s",
 		e.Peer, e.Release.Version, e.Node, buildtag.Current().Version, transport.ErrRelease, e.Older())
 }
 
-func (e *ReleaseError) Unwrap() error { return transport.ErrRelease }
+func (e *releaseError) Unwrap() error { return transport.ErrRelease }

@@ -19,7 +19,7 @@ func TestGateAdmitsNeighbouringLevels(t *testing.T) {
 	for distance, older := range map[int]string{-2: "b", -1: "", 0: "", 1: "", 2: "a"} {
 		err := s.gate.Admit(transport.Credential{Node: "b", Certified: true, Level: build.Level + distance, Version: "x"})
 		got := ""
-		if refusal, ok := errors.AsType[*ReleaseError](err); ok {
+		if refusal, ok := errors.AsType[*releaseError](err); ok {
 			got = refusal.Older()
 		} else if err != nil {
 			t.Fatal(err)

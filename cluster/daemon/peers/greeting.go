@@ -131,7 +131,7 @@ func (s *Set) learnAddress(caller transport.Credential, in transport.Hello) erro
 		if !errors.Is(err, symlinktree.ErrStale) { // stale: the link has just arrived from another peer
 			return err
 		}
-	case !s.authenticator.HasValidKey(caller), e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // +1: it has refused the deletion, see package merge
+	case !s.authenticator.HasValidKey(caller), e.IsDeleted() && in.AddrStamp != int64(e.Stamp)+1: // +1: it has refused the deletion, see the code in merge*.go
 		s.quiet.Warn("left "+in.Node,
 			"a node that has left the cluster still runs: it gets no data, and its changes are ignored; "+
 				"stop it, or let it join again with an empty root", logkey.Peer, in.Node, logkey.Addr, in.Addr)

@@ -310,7 +310,7 @@ func (p *pinned) many(pattern string, count int) (list []transport.TreeEntry) {
 
 func TestLimits(t *testing.T) {
 	p := newPinned(t)
-	if _, err := p.Merge(t.Context(), p.batch("b", p.many("userspace/n%d", 1100)...)); !errors.Is(err, ErrMergeLimit) {
+	if _, err := p.Merge(t.Context(), p.batch("b", p.many("userspace/n%d", 1100)...)); !errors.Is(err, errMergeLimit) {
 		t.Errorf("a flood: %v", err)
 	}
 	if total := p.tree.Snapshot().Total(); total != p.cfg.MaxLinks {
@@ -327,7 +327,7 @@ func TestLimits(t *testing.T) {
 	if p.cfg.Signatures.Newest(surplus.Path).Stamp != 0 {
 		t.Error("the proof of a link beyond the limit is kept")
 	}
-	if got := p.tree.Snapshot().Len("actual-d"); got != maxBackupLinks || !errors.Is(err, ErrMergeLimit) {
+	if got := p.tree.Snapshot().Len("actual-d"); got != maxBackupLinks || !errors.Is(err, errMergeLimit) {
 		t.Errorf("a backup node has added %d links: %v", got, err)
 	}
 }

@@ -1,10 +1,10 @@
 package peers
 
-// This part of the package protects a node against wrong or outdated links while it merges the links of peers into its tree. It
-// takes only those that the peer may send, and that their author has written (authority.go). Of these the newer stamp
-// wins, except for the links with which a peer could damage what this node has: its position, its memberships, its
-// logs, and the links that it uses. The row of a link in package schema names its rules; merge.go has the table of
-// their functions.
+// The code in merge*.go protects a node against wrong or outdated links while it merges the links of peers into its
+// tree. It takes only those that the peer may send, and that their author has written (authority.go). Of these the
+// newer stamp wins, except for the links with which a peer could damage what this node has: its position, its
+// memberships, its logs, and the links that it uses. The row of a link in package schema names its rules; merge.go has
+// the table of their functions.
 //
 // # Guarantees
 //

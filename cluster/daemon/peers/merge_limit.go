@@ -16,8 +16,8 @@ import (
 // maxBackupLinks is the number of links in a directory from which on a backup node adds none with a free name.
 const maxBackupLinks = 2000
 
-// ErrMergeLimit is the error for links that were left out because there are too many.
-var ErrMergeLimit = errors.New("too many links")
+// errMergeLimit is the error for links that were left out because there are too many.
+var errMergeLimit = errors.New("too many links")
 
 // limit counts the new links of one Batch.
 type limit struct {
@@ -69,5 +69,5 @@ func (l *limit) err() error {
 		return nil
 	}
 	return fmt.Errorf("%w: %d new ones are left out, such as %.200q; the limit is %d (max-links), and %d in a directory of a backup node",
-		ErrMergeLimit, l.refused, l.example, l.m.cfg.MaxLinks, maxBackupLinks)
+		errMergeLimit, l.refused, l.example, l.m.cfg.MaxLinks, maxBackupLinks)
 }

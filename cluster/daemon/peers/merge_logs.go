@@ -93,14 +93,14 @@ func (m *Merger) keepNeededLog(link *incoming) bool {
 	return false
 }
 
-// stillNeeded reports whether a log is at or after the replay position of this node. Package neededlogs, by which a
+// stillNeeded reports whether a log is at or after the replay position of this node. Package history, by which a
 // node decides to delete, cannot serve here: ahead of a member it also keeps the logs of a discarded branch.
 func (m *Merger) stillNeeded(r symlinktree.Resource, log logfile.Name) bool {
 	if !schema.Disk.Of(r, m.cfg.Node).Exists(m.tree) {
 		w := m.cfg.Replica(r)
 		return w != nil && w.Open() && m.hasLog(r, log) // for the last writeback
 	}
-	var links schema.Getter = m.tree
+	var links schema.Reader = m.tree
 	if w := m.cfg.Replica(r); w != nil {
 		links = w.Links() // also if the link was broken by hand
 	}

@@ -137,7 +137,7 @@ func (p *Controller) ConsistentEngine() (*device.Engine, error) {
 	if lacks := diskstate.LacksAtPosition(p.r.Links(), p.r.Res, p.r.Node); len(lacks) > 0 {
 		return nil, job.NotReady.Errorf("it lacks the volume %s", volume.DeviceName(p.r.Res, lacks[0].Name))
 	}
-	if why := snapshots.Refusal(p.r.Intent()); why != "" {
+	if why := snapshots.Refusal(p.r.MemberState()); why != "" {
 		return nil, job.NotReady.Wrap(errors.New(why))
 	}
 	return p.engine()

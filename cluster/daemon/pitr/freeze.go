@@ -98,7 +98,7 @@ func (h *Freezer) watch(ctx context.Context, request symlinktree.Entry) error {
 func (h *Freezer) start(ctx context.Context, token string, ended func(error)) (*device.Hold, error) {
 	answered := ""
 	for {
-		in := h.Intent()
+		in := h.MemberState()
 		why := fmt.Errorf("the disk of %s on %s is not open yet", h.Res, h.Node)
 		switch eng := h.Engine(); {
 		case !in.Member || !in.Attach:

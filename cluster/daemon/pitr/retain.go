@@ -158,7 +158,7 @@ func (p *Controller) TakePoint(ctx context.Context) error {
 		return nil
 	}
 	_, err = eng.TakeSnapshot(ctx, snapshot.NextPoint)
-	if err == nil && snapshots.Refusal(p.r.Intent()) != "" { // the device has grown meanwhile
+	if err == nil && snapshots.Refusal(p.r.MemberState()) != "" { // the device has grown meanwhile
 		return p.store.Retract()
 	}
 	return err

@@ -56,7 +56,7 @@ func (v *voter) awaitsVotes() bool {
 	if v.electionBegan.IsZero() {
 		return false
 	}
-	slowest := v.a.slowestNeeded(v.electionBegan)
+	slowest := v.shared.slowestNeeded(v.electionBegan)
 	return time.Since(v.electionBegan) < 2*min(slowest.Sync, maxSync)
 }
 
@@ -72,7 +72,7 @@ func (v *voter) followTimeoutRequests() {
 	for key, e := range v.table.Entries {
 		w, known := v.timeoutRequests[key]
 		if !known {
-			w = timeoutRequest{e.Version, v.a.cfg.Timeout(e)}
+			w = timeoutRequest{e.Version, v.shared.cfg.Timeout(e)}
 			v.timeoutRequests[key] = w
 		}
 		if w.timeout > 0 && (shortest == 0 || w.timeout < shortest) {
@@ -80,7 +80,7 @@ func (v *voter) followTimeoutRequests() {
 		}
 	}
 	v.leaderTimeout = min(max(shortest, minTimeout), maxTimeout)
-	v.a.timing.setTimeout(v.leaderTimeout)
+	v.shared.timing.setTimeout(v.leaderTimeout)
 }
 
 // answerPreVote takes the request with which another voter tests whether it would be elected.

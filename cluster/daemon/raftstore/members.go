@@ -39,7 +39,7 @@ func (v *voter) meet(d delivery) error {
 	for id, serial := range d.Serials {
 		if serial > v.serials[id] {
 			v.serials[id] = serial
-			v.a.greeting.Store(v.greeting())
+			v.shared.greeting.Store(v.greeting())
 		}
 	}
 	return nil
@@ -54,12 +54,12 @@ func (v *voter) isForeign(g greeting) bool {
 // abstains reports whether m asks for a vote during the probation.
 func (v *voter) abstains(m *pb.Message) bool {
 	return (m.GetType() == pb.MsgPreVote || m.GetType() == pb.MsgVote) && time.Since(v.started) < probation &&
-		slices.ContainsFunc(v.a.voters().Nodes, func(node string) bool { return v.idOf(node) == 0 })
+		slices.ContainsFunc(v.shared.voters().Nodes, func(node string) bool { return v.idOf(node) == 0 })
 }
 
 // idOf returns the present Raft ID of a node; 0 if it is unreachable.
 func (v *voter) idOf(node string) uint64 {
-	if node == v.a.cfg.Node {
+	if node == v.shared.cfg.Node {
 		return v.id
 	}
 	if p := v.peers[node]; time.Since(p.at) < silence {
@@ -84,8 +84,8 @@ func (a *Store) wasFounded() bool {
 
 // found begins the group on the first founder, when all founders have shown empty stores.
 func (v *voter) found() error {
-	founders := v.a.voters().Founders
-	if len(founders) == 0 || founders[0] != v.a.cfg.Node || v.a.wasFounded() {
+	founders := v.shared.voters().Founders
+	if len(founders) == 0 || founders[0] != v.shared.cfg.Node || v.shared.wasFounded() {
 		return nil
 	}
 	t := newTable()
@@ -104,16 +104,16 @@ func (v *voter) found() error {
 	if err := v.reset(v.id, &pb.Message{Term: first.Term, Commit: first.Index, Snapshot: &pb.Snapshot{Data: data, Metadata: first}}); err != nil {
 		return err
 	}
-	v.a.greeting.Store(v.greeting())
+	v.shared.greeting.Store(v.greeting())
 	return v.node.Campaign()
 }
 
 // isDismissed reports whether all wanted voters know that this node is no longer a voter. Until then one of them may
 // need its vote.
 func (v *voter) isDismissed(wanted []string) bool {
-	return !slices.Contains(wanted, v.a.cfg.Node) && !slices.ContainsFunc(wanted, func(node string) bool {
-		s := failover.VoterOf(v.a.cfg.Tree, node)
-		return !s.Votes || s.Change < v.table.Change || slices.Contains(s.Members, v.a.cfg.Node)
+	return !slices.Contains(wanted, v.shared.cfg.Node) && !slices.ContainsFunc(wanted, func(node string) bool {
+		s := failover.VoterOf(v.shared.cfg.Tree, node)
+		return !s.Votes || s.Change < v.table.Change || slices.Contains(s.Members, v.shared.cfg.Node)
 	})
 }
 

@@ -71,7 +71,7 @@ func (v *voter) save() error {
 	}
 	done := make(chan error, 1)
 	v.saving = saving{held: b.held, change: v.table.Change, began: time.Now(), done: done}
-	go func() { done <- v.a.timing.measure(write) }()
+	go func() { done <- v.shared.timing.measure(write) }()
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (v *voter) saved(err error) error {
 	}
 	v.serials[v.id] = v.store.serial
 	v.savedChange = s.change
-	v.a.greeting.Store(v.greeting()) // first, so that each vote travels with the serial of its frame
+	v.shared.greeting.Store(v.greeting()) // first, so that each vote travels with the serial of its frame
 	v.send(s.held)
 	return nil
 }
@@ -92,7 +92,7 @@ func (v *voter) saved(err error) error {
 // closeStore waits for the running write, and reports a disk that hangs meanwhile.
 func (v *voter) closeStore(cause error) {
 	if errors.Is(cause, errHangs) {
-		v.a.showProblem(cause)
+		v.shared.showProblem(cause)
 	}
 	if v.saving.done != nil {
 		<-v.saving.done

@@ -23,9 +23,18 @@ const callLife = 2 * time.Second
 var errOutdated = errors.New("the store of this voter is outdated")
 
 // voter connects a replica with the other nodes. One goroutine runs it, and another one waits for its disk.
+//
+// Store.vote keeps a node in one of four states:
+//
+//   - Idle. The node is no voter, and has no store. It waits until the tree names it.
+//   - Voting. The tree names the node, or it still has the store of the group. A node that is not named any more goes
+//     on until the group has removed it, because the others can need its vote for that very change.
+//   - Outdated. The others have seen more of this voter than its store has, as after the restore of a machine. Raft
+//     assumes that a voter never forgets a vote or an entry. So the node drops its store, and joins with a new Raft ID.
+//   - Failed. The store cannot be used. The node publishes the problem, keeps the store, and tries again.
 type voter struct {
 	replica
-	a          *Store
+	shared     *Store
 	started    time.Time
 	campaigned time.Time // the last request for pre-votes
 	peers      map[string]peer
@@ -62,19 +71,21 @@ func (a *Store) vote() {
 	named := func() bool { return slices.Contains(a.voters().Nodes, a.cfg.Node) }
 	for outdated := false; a.ctx.Err() == nil; {
 		kept, err := removeStores(a.cfg, a.cfg.Group-1)
-		switch {
-		case len(a.voters().Nodes) == 0:
+		if len(a.voters().Nodes) == 0 {
 			return
-		case err != nil:
-		case kept > a.cfg.Group:
+		}
+		if err == nil && kept > a.cfg.Group {
 			err = fmt.Errorf("this node has the store of the later group %d", kept)
-		case kept == a.cfg.Group || named():
+		}
+		if err == nil && (kept == a.cfg.Group || named()) {
 			if err = a.runVoter(&outdated); err == nil {
 				_, err = removeStores(a.cfg, a.cfg.Group)
 			}
 		}
+		if a.ctx.Err() != nil {
+			return
+		}
 		switch {
-		case a.ctx.Err() != nil:
 		case err == nil:
 			a.show(failover.VoterState{})
 			for !named() && wait.Sleep(a.ctx, poll) == nil {
@@ -99,7 +110,7 @@ func (a *Store) showProblem(err error) {
 
 // runVoter returns nil when the group does not need this node any more. It replaces an outdated store first.
 func (a *Store) runVoter(outdated *bool) (err error) {
-	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, a: a, peers: map[string]peer{},
+	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, shared: a, peers: map[string]peer{},
 		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{},
 		leaderTimeout: minTimeout, timeoutRequests: map[string]timeoutRequest{}}
 	defer func() {
@@ -134,9 +145,9 @@ func (v *voter) run() error {
 	defer timer.Stop()
 	ticks := 0
 	regrouped := time.Now()
-	for v.a.ctx.Err() == nil {
+	for v.shared.ctx.Err() == nil {
 		if time.Since(regrouped) >= regroupPause {
-			wanted := v.a.voters().Nodes
+			wanted := v.shared.voters().Nodes
 			regrouped = time.Now()
 			if v.isDismissed(wanted) {
 				return nil
@@ -157,11 +168,11 @@ func (v *voter) run() error {
 			timer.Reset(due)
 		}
 		select {
-		case <-v.a.ctx.Done():
-		case d := <-v.a.inbox:
+		case <-v.shared.ctx.Done():
+		case d := <-v.shared.inbox:
 			err = v.receive(d)
-			for n := len(v.a.inbox); n > 0 && err == nil; n-- { // one sync serves all
-				err = v.receive(<-v.a.inbox)
+			for n := len(v.shared.inbox); n > 0 && err == nil; n-- { // one sync serves all
+				err = v.receive(<-v.shared.inbox)
 			}
 		case result := <-v.saving.done:
 			err = v.saved(result)
@@ -176,7 +187,7 @@ func (v *voter) run() error {
 			return err
 		}
 	}
-	return v.a.ctx.Err()
+	return v.shared.ctx.Err()
 }
 
 func (v *voter) receive(d delivery) error {
@@ -233,7 +244,7 @@ func (v *voter) propose(c *call, forward bool) {
 	switch leader, last := v.node.BasicStatus().Lead, v.proposed[c.Node]; {
 	case leader != v.id:
 		if forward {
-			offer(v.a.queueTo(v.nodeOf(leader)), frame{Call: c})
+			offer(v.shared.queueTo(v.nodeOf(leader)), frame{Call: c})
 		}
 	case last.Start != c.Start || last.Number < c.Number:
 		if data, _ := json.Marshal(c); v.node.Propose(data) == nil {
@@ -244,7 +255,7 @@ func (v *voter) propose(c *call, forward bool) {
 
 // advance does the work that Raft has ready.
 func (v *voter) advance() error {
-	for v.a.ctx.Err() == nil {
+	for v.shared.ctx.Err() == nil {
 		v.observe()
 		if !v.node.HasReady() {
 			if err := v.save(); err != nil || !v.node.HasReady() {
@@ -267,7 +278,7 @@ func (v *voter) send(messages []*pb.Message) {
 		if m.GetTo() == v.id {
 			_ = v.node.Step(m) // it refuses the messages of removed voters
 		} else if !v.abstains(m) && !isEarlySnapshot(m) {
-			offer(v.a.queueTo(v.nodeOf(m.GetTo())), frame{raft: m})
+			offer(v.shared.queueTo(v.nodeOf(m.GetTo())), frame{raft: m})
 		}
 		switch m.GetType() {
 		case pb.MsgPreVote:
@@ -290,8 +301,8 @@ func isEarlySnapshot(m *pb.Message) bool {
 
 // greet sends the greeting and the news to the other voters at once.
 func (v *voter) greet() {
-	for _, node := range v.a.voters().Nodes {
-		offer(v.a.queueTo(node), frame{})
+	for _, node := range v.shared.voters().Nodes {
+		offer(v.shared.queueTo(node), frame{})
 	}
 }
 
@@ -311,8 +322,8 @@ func (v *voter) showState() {
 	if v.table.Change != v.savedChange {
 		return
 	}
-	s := failover.VoterState{Group: v.a.cfg.Group, Founded: v.shown.founded, Votes: slices.Contains(v.conf.Voters, v.id),
-		Leader: v.nodeOf(v.shown.leader), Change: v.table.Change, Sync: v.a.timing.own().Sync.Truncate(time.Second)}
+	s := failover.VoterState{Group: v.shared.cfg.Group, Founded: v.shown.founded, Votes: slices.Contains(v.conf.Voters, v.id),
+		Leader: v.nodeOf(v.shown.leader), Change: v.table.Change, Sync: v.shared.timing.own().Sync.Truncate(time.Second)}
 	for _, id := range v.conf.Voters {
 		s.Members = append(s.Members, v.table.Nodes[id])
 	}
@@ -320,7 +331,7 @@ func (v *voter) showState() {
 	if time.Since(v.started) > silence {
 		s.Unheard = lists.Filter(s.Members, func(node string) bool { return v.idOf(node) == 0 })
 	}
-	v.a.show(s)
+	v.shared.show(s)
 }
 
 // observe publishes a changed state, and passes the waiting calls on to a new leader.

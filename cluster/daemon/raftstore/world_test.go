@@ -208,6 +208,11 @@ func (w *world) Get(path string) (string, bool) {
 	return text, true
 }
 
+func (w *world) Entry(path string) (symlinktree.Entry, bool) {
+	text, ok := w.Get(path)
+	return symlinktree.Entry{Path: path, Value: text}, ok
+}
+
 func (w *world) quorum() failover.Quorum {
 	return failover.QuorumOf(w, func(name string) bool { return w.nodes[name].stop == nil })
 }

@@ -18,9 +18,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package publishes the bad blocks of a disk, which no member could supply, and keeps trying to repair
-// them. It runs in the worker of a resource. Package badblockplan decides, and internal/storage/badblocks has the
-// design.
+// This file publishes the bad blocks of a disk, which no member could supply, and keeps trying to repair them. It runs
+// in the worker of a resource. Package plan decides, and internal/storage/badblocks has the design.
 
 // longestPause is the longest pause between two attempts while nothing changes. Each read of a bad sector stalls a disk
 // for seconds.
@@ -29,7 +28,7 @@ const longestPause = time.Hour
 // Repairer runs the repair attempts of one resource in the background, one at a time. It implements replica.Part.
 type Repairer struct {
 	replica.NopPart
-	r     *replica.Local
+	r     *replica.Replica
 	ctx   context.Context
 	retry wait.Backoff // before any attempt
 
@@ -40,7 +39,7 @@ type Repairer struct {
 	inherited atomic.Value // see plan.BadBlockFacts
 }
 
-// attempt is one execution of an action of package badblockplan, and the pause after it.
+// attempt is one execution of an action of package plan, and the pause after it.
 type attempt struct {
 	suppliers []string     // of a Repair
 	order     string       // the token of an Inherit
@@ -51,12 +50,12 @@ type attempt struct {
 }
 
 // NewRepairer returns the Repairer of a resource. Its pauses begin with firstPause, and double.
-func NewRepairer(ctx context.Context, r *replica.Local, firstPause time.Duration) *Repairer {
+func NewRepairer(ctx context.Context, r *replica.Replica, firstPause time.Duration) *Repairer {
 	return &Repairer{r: r, ctx: ctx, retry: wait.Backoff{Min: firstPause, Max: longestPause}}
 }
 
-// Collect adds the facts for package badblockplan while the open disk has bad blocks, or is going to inherit some.
-func (h *Repairer) Collect(s *symlinktree.Snapshot, f *plan.Input) {
+// Collect adds the facts for package plan while the open disk has bad blocks, or is going to inherit some.
+func (h *Repairer) Collect(s *symlinktree.Snapshot, f *plan.Facts) {
 	eng := h.r.Engine()
 	if eng == nil {
 		return
@@ -73,7 +72,7 @@ func (h *Repairer) Collect(s *symlinktree.Snapshot, f *plan.Input) {
 		facts.Asked = h.last.suppliers
 	}
 	facts.Inherited = h.inheritedToken()
-	f.Parts.BadBlocks = facts
+	f.BadBlocks = facts
 }
 
 func (h *Repairer) inheritedToken() string {
@@ -140,7 +139,7 @@ func (h *Repairer) forgetAttempt() {
 }
 
 // Finish publishes the bad blocks. The link of a closed disk stays as it is.
-func (h *Repairer) Finish(s *symlinktree.Snapshot, _ *plan.Input, _ message.Set) {
+func (h *Repairer) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) {
 	eng := h.r.Engine()
 	if eng == nil || !h.r.Member() {
 		h.forgetAttempt()

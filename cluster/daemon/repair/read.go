@@ -12,7 +12,7 @@ import (
 	"mars/transport"
 )
 
-// This part of the package keeps a bad sector or a damaged log record from becoming an I/O error: it reads the data from
+// The code in read*.go keeps a bad sector or a damaged log record from becoming an I/O error: it reads the data from
 // another member instead. See docs/internals/design/read-repair.md.
 
 // ReplicasConfig has what Replicas needs of its node.

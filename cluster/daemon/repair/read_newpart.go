@@ -14,7 +14,7 @@ import (
 
 // checkNewPart fails unless a range after the end of own, the layout of node, has begun as zeroes on primary. Replay waits
 // before the first write to it, so these zeroes are its content at the position of node.
-func checkNewPart(t symlinktree.ReadonlyLinks, res symlinktree.Resource, node, primary string, own volume.Layout, r extent.Range) error {
+func checkNewPart(t schema.Reader, res symlinktree.Resource, node, primary string, own volume.Layout, r extent.Range) error {
 	published, theirs := schema.Layout.Of(res).Get(t), diskstate.Layout(t, res, primary)
 	if r.End() > min(published.Size(), theirs.Size()) {
 		return fmt.Errorf("the new size of %s has not reached %s: %w", res, node, transport.ErrBusy)

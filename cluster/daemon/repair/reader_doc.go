@@ -1,11 +1,11 @@
 package repair
 
-// This part of the package reads ranges of a device from other members, for read repair, resyncs and scrubs. It chooses the
-// members, repeats requests, and remembers failures.
+// The code in reader*.go reads ranges of a device from other members, for read repair, resyncs and scrubs. It chooses
+// the members, repeats requests, and remembers failures.
 //
 // A Reader serves one Purpose, and policies has a row for each. Read chooses the members itself, by package member.
 // ReadFrom is for callers that have chosen one, by its site or by a vote. The requests of a resync to its primary
-// belong to package fullsync.
+// belong to package resync.
 //
 // # Guarantees
 //

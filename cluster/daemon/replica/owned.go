@@ -7,8 +7,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package gives a component of a resource the right to write single links. The component then needs no access to
-// the tree, and cannot change other links.
+// This file gives a component of a resource the right to write single links. The component then needs no access to the
+// tree, and cannot change other links.
 
 // OwnedLink is one link that its holder may write. Its methods can be called from any goroutine.
 type OwnedLink[T any] struct {

@@ -9,8 +9,11 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"syscall"
+	"time"
 
+	"mars/cluster/daemon/fencing"
 	"mars/cluster/model/history"
 	"mars/cluster/model/membership"
 	"mars/cluster/model/message"
@@ -27,12 +30,20 @@ import (
 // Replica gives the components of a resource access to its links, logs and engine on this node. Its methods can be
 // called from any goroutine.
 type Replica struct {
-	Node string
-	Res  symlinktree.Resource
-	Root string // the directory of the tree
-	Tree *symlinktree.Tree
-	FS   vfs.FS
-	Log  *slog.Logger
+	Node            string
+	Res             symlinktree.Resource
+	Root            string // the directory of the tree
+	Tree            *symlinktree.Tree
+	FS              vfs.FS
+	Log             *slog.Logger
+	DiskGracePeriod time.Duration          // see cluster.Config
+	DiskDeadline    time.Duration          // see cluster.Config
+	DiscardZeroes   func(disk string) bool // see cluster.Config
+	// Confirmed reports whether all members have sent their links or are unreachable, and the disk still counts as the
+	// replica.
+	Confirmed func(*symlinktree.Snapshot) bool
+	Closing   atomic.Bool // marsd is stopping
+	Fencing   fencing.Enforcer
 
 	filter  Filter
 	linksMu sync.Mutex // passes the snapshots to filter in order: after a newer snapshot, it would take new links for vanished
@@ -54,13 +65,13 @@ func (r *Replica) Init() *Replica {
 func (r *Replica) Dir() string { return filepath.Join(r.Root, r.Res.Dir()) }
 
 // Wake starts another round of the resource's worker soon.
-func (r *Replica) Wake() { Notify(r.wake) }
+func (r *Replica) Wake() { notify(r.wake) }
 
 // Woken returns the channel that the worker waits for.
 func (r *Replica) Woken() <-chan struct{} { return r.wake }
 
-// Notify wakes the goroutine that waits for c. If none does, the next one to wait does not block.
-func Notify(c chan<- struct{}) {
+// notify wakes the goroutine that waits for c. If none does, the next one to wait does not block.
+func notify(c chan<- struct{}) {
 	wait.TrySend(c)
 }
 
@@ -99,8 +110,8 @@ func (r *Replica) Links() *symlinktree.Snapshot {
 	return s
 }
 
-// Intent reads the links that tell this node what to do.
-func (r *Replica) Intent() plan.MemberState {
+// MemberState reads the links that tell this node what to do.
+func (r *Replica) MemberState() plan.MemberState {
 	return plan.ReadMemberState(r.Links(), r.Res, r.Node)
 }
 

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// This part of the package keeps a short history of a value that the rounds of a worker observe, so that a part can compute
-// rates and notice stalls.
+// This file keeps a short history of a value that the rounds of a worker observe, so that a part can compute rates and
+// notice stalls.
 
 // Sample is a value with the time of its observation. It holds until the next one.
 type Sample[T any] struct {

@@ -33,7 +33,7 @@ func (s *Syncer) publishCopied(from string, upTo logfile.Position) error {
 // sourceDiverged reports whether the history of the source no longer contains the writes that were copied from it. now
 // is the position of the source.
 func (s *Syncer) sourceDiverged(ctx context.Context, source string, now logfile.Position) (bool, error) {
-	in := s.r.Intent()
+	in := s.r.MemberState()
 	upTo, matters := in.CopiedUpTo()
 	if !matters {
 		return false, nil

@@ -167,7 +167,7 @@ func (s *Syncer) loadMap(token string) (*changeMap, error) {
 	if m.Token != token {
 		return nil, errors.New("the dirty bitmap belongs to another resync")
 	}
-	if disk := s.r.Intent().Disk; m.Disk != disk {
+	if disk := s.r.MemberState().Disk; m.Disk != disk {
 		return nil, fmt.Errorf("the dirty bitmap is for %q, and the disk is %q now", m.Disk, disk)
 	}
 	m.changes, err = device.DecodeDirtyBitmap(m.Size, s.cfg.Sizes.Fine, b)

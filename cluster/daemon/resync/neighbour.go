@@ -2,6 +2,7 @@ package resync
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,7 +17,6 @@ import (
 	"mars/device"
 	"mars/internal/format/blockquery"
 	"mars/internal/storage/extent"
-	"mars/internal/sys/defaults"
 	"mars/internal/sys/logkey"
 	"mars/internal/sys/wait"
 	"mars/logfile"
@@ -45,7 +45,7 @@ func newSiteSource(primary querySource) *siteSource {
 	s := &siteSource{
 		querySource: primary,
 		key:         make([]byte, blockquery.KeyLen),
-		sizes:       defaults.Fill(cfg.Sizes, device.SyncSizes{Chunk: blockquery.MaxSyncAnswer, Fine: device.DefaultGranule}),
+		sizes:       device.SyncSizes{Chunk: cmp.Or(cfg.Sizes.Chunk, blockquery.MaxSyncAnswer), Fine: cmp.Or(cfg.Sizes.Fine, device.DefaultGranule)},
 		timeout:     replica.StallRetries * cfg.RetryMax,
 	}
 	reader := s.s.readerConfig()
@@ -141,7 +141,7 @@ func (s *siteSource) awaitSupplier(ctx context.Context, ranges extent.Ranges) (f
 	return from, false
 }
 
-// usableSuppliers returns the choice of package siteplan, without the neighbours that have failed recently.
+// usableSuppliers returns the choice of package plan, without the neighbours that have failed recently.
 func (s *siteSource) usableSuppliers() []plan.Supplier {
 	s.choosing.Lock()
 	defer s.choosing.Unlock()

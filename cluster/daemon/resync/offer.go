@@ -53,7 +53,7 @@ func (s *Syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 		return answer, fmt.Errorf("%.80q is no log position", since)
 	}
 	node := s.node
-	in := s.r.Intent()
+	in := s.r.MemberState()
 	switch {
 	case !s.diskClosed(ctx):
 		return answer, fmt.Errorf("the disk of %s on %s is not closed", s.res, node)
@@ -83,7 +83,7 @@ func (s *Syncer) prepareMap(ctx context.Context, since string) (answer schema.Re
 		return answer, err
 	}
 	// If the disk is opened from now on, VoidMap removes the file.
-	if !s.diskClosed(ctx) || s.r.Intent().Pos != in.Pos {
+	if !s.diskClosed(ctx) || s.r.MemberState().Pos != in.Pos {
 		return answer, fmt.Errorf("the disk of %s on %s was opened meanwhile", s.res, node)
 	}
 	return s.describe(ctx, p, m)
@@ -121,7 +121,7 @@ func (s *Syncer) addOwnWrites(ctx context.Context, in *plan.MemberState, primary
 		return err
 	}
 	defer chain.Close()
-	written := device.ReadRegionTracker(s.fs, filepath.Join(s.root, schema.WrittenFile.Of(s.res, s.node).Path), in.Size,
+	written := device.ReadChangeTracker(s.fs, filepath.Join(s.root, schema.WrittenFile.Of(s.res, s.node).Path), in.Size,
 		in.DiskPosition().Log)
 	if err := device.ScanChanges(ctx, chain, written, m.changes, parts); err != nil {
 		return err
@@ -166,7 +166,7 @@ func limitToDisk(base logfile.Position, disk symlinktree.Replay) logfile.Positio
 func (s *Syncer) diskClosed(ctx context.Context) bool {
 	answer := make(chan bool, 1)
 	s.cfg.Run(ctx, func() {
-		in := s.r.Intent()
+		in := s.r.MemberState()
 		answer <- s.r.Engine() == nil && s.cfg.Idle() && !in.Attach
 	})
 	select {

@@ -1,8 +1,8 @@
 package resync
 
-// This part of the package keeps a replica usable for a failover while a resync overwrites it. It takes a pre-resync snapshot
-// when a consistent replica is invalidated, keeps it until the replica is consistent again, and restores it for a
-// forced failover. A note beside the snapshot has the links that describe its content.
+// The code in preresync*.go keeps a replica usable for a failover while a resync overwrites it. It takes a pre-resync
+// snapshot when a consistent replica is invalidated, keeps it until the replica is consistent again, and restores it
+// for a forced failover. A note beside the snapshot has the links that describe its content.
 //
 // # Guarantees
 //

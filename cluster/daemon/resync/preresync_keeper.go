@@ -38,7 +38,7 @@ type PreResyncConfig struct {
 // worker.
 type PreResyncKeeper struct {
 	replica.NopPart
-	r   *replica.Local
+	r   *replica.Replica
 	cfg PreResyncConfig
 
 	note      *note             // nil: no pre-resync snapshot was requested
@@ -55,7 +55,7 @@ type PreResyncKeeper struct {
 }
 
 // NewPreResyncKeeper returns the Keeper of a resource.
-func NewPreResyncKeeper(r *replica.Local, cfg PreResyncConfig) *PreResyncKeeper {
+func NewPreResyncKeeper(r *replica.Replica, cfg PreResyncConfig) *PreResyncKeeper {
 	k := &PreResyncKeeper{r: r, cfg: cfg}
 	var err error
 	if k.note, err = k.loadNote(); err != nil && cfg.Storage.Get(snapshot.PreResyncSnapshotName) != nil {
@@ -98,16 +98,16 @@ func (k *PreResyncKeeper) superseded(s *symlinktree.Snapshot) bool {
 // Prepare permits another attempt to release the snapshot.
 func (k *PreResyncKeeper) Prepare(*symlinktree.Snapshot) { k.reviewed = false }
 
-// Collect adds the facts for package preresyncplan.
-func (k *PreResyncKeeper) Collect(s *symlinktree.Snapshot, f *plan.Input) {
+// Collect adds the facts for package plan.
+func (k *PreResyncKeeper) Collect(s *symlinktree.Snapshot, f *plan.Facts) {
 	k.snap = nil
 	if err := snapshot.PreResyncSnapshotLacksRoom(k.cfg.Storage.Store); err != nil {
-		f.Parts.PreResyncLacksRoom = err.Error()
+		f.PreResyncLacksRoom = err.Error()
 	}
 	if f.Busy != "" {
 		return
 	}
-	f.Parts.PreResyncReview = k.reviewFacts(s)
+	f.PreResyncReview = k.reviewFacts(s)
 	order, ok := s.Entry(schema.KeptStateOrder.Of(k.r.Res, k.r.Node).Path)
 	ordered := ok && !order.IsDeleted() && order.Stamp != k.done.Stamp
 	restored := k.note != nil && k.note.Restored
@@ -123,7 +123,7 @@ func (k *PreResyncKeeper) Collect(s *symlinktree.Snapshot, f *plan.Input) {
 	}
 	k.snap, _ = k.content()
 	attach := schema.Attach.Of(k.r.Res, k.r.Node).Read(s)
-	f.Parts.PreResync = &plan.PreResyncFacts{
+	f.PreResync = &plan.PreResyncFacts{
 		Ordered:    ordered,
 		Unfinished: restored && attach.Stamp != k.tried,
 		Exists:     k.snap != nil,
@@ -132,7 +132,7 @@ func (k *PreResyncKeeper) Collect(s *symlinktree.Snapshot, f *plan.Input) {
 	}
 }
 
-// Execute carries out the actions of package preresyncplan.
+// Execute carries out the actions of package plan.
 func (k *PreResyncKeeper) Execute(s *symlinktree.Snapshot, a plan.Action) (background replica.Transition, handled bool) {
 	switch a := a.(type) {
 	case plan.KeepPreResync:
@@ -157,7 +157,7 @@ func (k *PreResyncKeeper) Execute(s *symlinktree.Snapshot, a plan.Action) (backg
 }
 
 // Finish writes the status link, and then deletes a request that is done. It follows the other status links of a round.
-func (k *PreResyncKeeper) Finish(s *symlinktree.Snapshot, _ *plan.Input, _ message.Set) {
+func (k *PreResyncKeeper) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) {
 	if link := schema.KeptState.Of(k.r.Res, k.r.Node); k.note != nil && k.r.Member() {
 		k.r.Put(link.To(k.status(s)))
 	} else if link.Exists(s) {

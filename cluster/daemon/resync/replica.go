@@ -15,7 +15,7 @@ import (
 type localReplica interface {
 	Engine() *device.Engine
 	Links() *symlinktree.Snapshot
-	Intent() plan.MemberState
+	MemberState() plan.MemberState
 	History() *history.History
 	Member() bool
 	Wake()

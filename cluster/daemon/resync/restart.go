@@ -61,7 +61,7 @@ func (s *Syncer) checkMapHolds(ctx context.Context, m *changeMap, source string,
 
 // replayedEnd returns the end of the writes that replay has put on this disk, or is about to.
 func (s *Syncer) replayedEnd() logfile.Position {
-	onDisk := s.r.Intent().Pos.DirtyEnd() // after a crash, replay resumes before it
+	onDisk := s.r.MemberState().Pos.DirtyEnd() // after a crash, replay resumes before it
 	ingested := s.r.Engine().Status().IngestEnd
 	if ingested.Passed(onDisk) {
 		return ingested

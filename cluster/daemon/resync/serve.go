@@ -63,7 +63,7 @@ const replicaTimeout = 5 * time.Second
 // ReadReplica reads from a consistent replica that has replayed everything up to since. Other members use it for parts
 // that the primary cannot read, and neighbours for their resyncs. If since is zero, the replica need not be consistent.
 func (s *Syncer) ReadReplica(ctx context.Context, p []byte, off int64, since logfile.Position) (transport.Position, error) {
-	in := s.r.Intent()
+	in := s.r.MemberState()
 	eng := s.r.Engine()
 	hasContent := in.Consistent() || since.Log.IsZero()
 	if eng == nil || !hasContent {

@@ -211,7 +211,7 @@ func (s *Syncer) run(ctx context.Context, j *job, from *peer, restart bool) erro
 	if err != nil {
 		return err
 	}
-	in, eng := s.r.Intent(), s.r.Engine()
+	in, eng := s.r.MemberState(), s.r.Engine()
 	if l := eng.Layout(); !l.IsPlain() {
 		in.Size = min(in.Size, l.FirstWithout(eng.DiskSizes()))
 	}

@@ -17,8 +17,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package keeps a dirty bitmap for members that are far behind, so that their logs can be deleted and a
-// resync still copies only the changed blocks. It runs in the worker of a resource. Package absenceplan decides, and
+// The code in tracking*.go keeps a dirty bitmap for members that are far behind, so that their logs can be deleted and
+// a resync still copies only the changed blocks. It runs in the worker of a resource. Package plan decides, and
 // model/absence has the design.
 
 // TrackingConfig has the settings of the node that a Part needs.
@@ -31,7 +31,7 @@ type TrackingConfig struct {
 // Tracking updates and measures the dirty bitmap of one resource. It implements replica.Part, and runs one job at a time,
 // beside the transitions of the worker.
 type Tracking struct {
-	r   *replica.Local
+	r   *replica.Replica
 	cfg TrackingConfig
 
 	job    *trackingJob // nil: none runs
@@ -45,7 +45,7 @@ type Tracking struct {
 }
 
 // NewTracking returns the Part of a resource.
-func NewTracking(r *replica.Local, cfg TrackingConfig) *Tracking { return &Tracking{r: r, cfg: cfg} }
+func NewTracking(r *replica.Replica, cfg TrackingConfig) *Tracking { return &Tracking{r: r, cfg: cfg} }
 
 // Prepare takes the result of a job that has ended.
 func (c *Tracking) Prepare(*symlinktree.Snapshot) {
@@ -53,8 +53,8 @@ func (c *Tracking) Prepare(*symlinktree.Snapshot) {
 	c.finishJob()
 }
 
-// Collect adds the facts for package absenceplan while the disk is open.
-func (c *Tracking) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
+// Collect adds the facts for package plan while the disk is open.
+func (c *Tracking) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	eng := c.r.Engine()
 	if eng == nil {
 		return
@@ -69,10 +69,10 @@ func (c *Tracking) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
 	}
 	facts.RegionsFrom, facts.GranulesFrom = eng.Recorded()
 	c.addSpace(facts, f.Space.Free)
-	f.Parts.Absence = facts
+	f.Absence = facts
 }
 
-// Execute carries out the actions of package absenceplan.
+// Execute carries out the actions of package plan.
 func (c *Tracking) Execute(s *symlinktree.Snapshot, a plan.Action) (background replica.Transition, handled bool) {
 	switch a := a.(type) {
 	case plan.RecordChanges:
@@ -113,7 +113,7 @@ func (c *Tracking) publishVerdict(s *symlinktree.Snapshot, a plan.JudgeAbsence) 
 }
 
 // Finish remembers and publishes which members the plan has named.
-func (c *Tracking) Finish(s *symlinktree.Snapshot, f *plan.Input, _ message.Set) {
+func (c *Tracking) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	if slices.ContainsFunc(c.planned.Skipping, func(m string) bool { return !slices.Contains(c.watch.Skipping, m) }) {
 		c.skipped = logfile.Position{Log: f.Current, Offset: f.LogSize}
 		c.r.Wake()

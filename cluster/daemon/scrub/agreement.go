@@ -12,7 +12,7 @@ import (
 type comparison struct {
 	census
 	run     schema.VerifyRun
-	diffs   Differences
+	diffs   differences
 	found   verdicts
 	changes map[string]schema.Defect // where each member has found that its copy contradicts its digests
 }

@@ -21,14 +21,14 @@ type ScannedMember struct {
 	Scanned, Remembered *scrubsums.Reader
 }
 
-// ErrIncomparable: the members have scanned different positions, sizes or ranges, for example during a resize.
-var ErrIncomparable = errors.New("the scans cannot be compared")
+// errIncomparable: the members have scanned different positions, sizes or ranges, for example during a resize.
+var errIncomparable = errors.New("the scans cannot be compared")
 
-// Compare returns the ranges in which the members differ.
-func Compare(ctx context.Context, members []ScannedMember) (Differences, error) {
+// compare returns the ranges in which the members differ.
+func compare(ctx context.Context, members []ScannedMember) (differences, error) {
 	cursors, err := openCursors(members)
 	if err != nil || len(cursors) == 0 {
-		return NoDifferences, err
+		return noDifferences, err
 	}
 	h := cursors[0].header
 	list := differenceList{header: h}
@@ -38,7 +38,7 @@ func Compare(ctx context.Context, members []ScannedMember) (Differences, error) 
 		for _, c := range cursors {
 			next, err := c.peek(ctx)
 			if err != nil {
-				return NoDifferences, fmt.Errorf("digests of %s: %w", c.name, err)
+				return noDifferences, fmt.Errorf("digests of %s: %w", c.name, err)
 			}
 			off = min(off, next)
 		}
@@ -75,9 +75,9 @@ func openCursors(members []ScannedMember) (cursors []*cursor, err error) {
 		switch first := cursors[0]; {
 		case r.at != first.at || r.size != first.size:
 			return nil, fmt.Errorf("%w: %s has %d bytes at %v, %s has %d bytes at %v",
-				ErrIncomparable, first.name, first.size, first.at, m.Name, r.size, r.at)
+				errIncomparable, first.name, first.size, first.at, m.Name, r.size, r.at)
 		case r.header != first.header:
-			return nil, fmt.Errorf("%w: %s and %s have different tokens, ranges or chunks", ErrIncomparable, first.name, m.Name)
+			return nil, fmt.Errorf("%w: %s and %s have different tokens, ranges or chunks", errIncomparable, first.name, m.Name)
 		}
 	}
 	return cursors, nil

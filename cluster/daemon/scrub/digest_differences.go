@@ -26,8 +26,8 @@ func (d Difference) sameMembers(e Difference) bool {
 		d.ByDigest == e.ByDigest
 }
 
-// Differences yields differences in ascending order, each time it is used. They share their lists of members.
-type Differences = iter.Seq[Difference]
+// differences yields differences in ascending order, each time it is used. They share their lists of members.
+type differences = iter.Seq[Difference]
 
 // differenceList stores differences in at most about three bytes for each chunk of the device.
 type differenceList struct {
@@ -64,7 +64,7 @@ func (l *differenceList) pack() {
 }
 
 // finish returns all differences.
-func (l *differenceList) finish() Differences {
+func (l *differenceList) finish() differences {
 	l.pack()
 	return func(yield func(Difference) bool) {
 		rest, end := l.packed, int64(0)
@@ -85,11 +85,11 @@ func (l *differenceList) finish() Differences {
 	}
 }
 
-// NoDifferences yields no differences.
-func NoDifferences(func(Difference) bool) {}
+// noDifferences yields no differences.
+func noDifferences(func(Difference) bool) {}
 
-// IsEmpty reports whether there is no difference.
-func IsEmpty(diffs Differences) bool {
+// isEmpty reports whether there is no difference.
+func isEmpty(diffs differences) bool {
 	for range diffs {
 		return false
 	}

@@ -1,8 +1,8 @@
 package scrub
 
-// This part of the package does the comparison of a scrub: it finds the ranges in which replicas differ, without sending their
-// data over the network. Each member scans a snapshot of the same log position into a digest file (Scan). Members whose
-// summaries have the same digest are equal. Otherwise one of them compares the files (Compare).
+// The code in digest*.go does the comparison of a scrub: it finds the ranges in which replicas differ, without sending
+// their data over the network. Each member scans a snapshot of the same log position into a digest file (Scan). Members
+// whose summaries have the same digest are equal. Otherwise one of them compares the files (Compare).
 // docs/internals/VERIFY-FORMAT.md describes the file.
 //
 // # Guarantees

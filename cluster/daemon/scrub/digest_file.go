@@ -36,9 +36,9 @@ func derive(purpose, text string) sum {
 	return sum(long[:])
 }
 
-// ReadAt fills p from a digest file and returns the length of the file, as transport.DigestFileReader requires. The
+// readAt fills p from a digest file and returns the length of the file, as transport.DigestFileReader requires. The
 // error is fs.ErrNotExist unless the file is complete and has this token.
-func ReadAt(fsys vfs.FS, file, token string, p []byte, off int64) (length int64, err error) {
+func readAt(fsys vfs.FS, file, token string, p []byte, off int64) (length int64, err error) {
 	f, err := openComplete(fsys, file, token)
 	if err != nil {
 		return 0, err
@@ -145,7 +145,7 @@ func (w *fileWriter) resume() error {
 			w.durable = r.read
 		}
 	}
-	if err != nil && !errors.Is(err, ErrDamaged) {
+	if err != nil && !errors.Is(err, errDamaged) {
 		return err
 	}
 	if err := w.file.Truncate(w.end); err != nil || w.end > 0 {

@@ -32,8 +32,8 @@ const (
 // maxSize keeps sums of offsets from overflowing.
 const maxSize = 1 << 61
 
-// ErrDamaged: a digest file is incomplete, has a wrong checksum, or has an unknown version.
-var ErrDamaged = errors.New("damaged digest file")
+// errDamaged: a digest file is incomplete, has a wrong checksum, or has an unknown version.
+var errDamaged = errors.New("damaged digest file")
 
 var (
 	le         = binary.LittleEndian
@@ -70,9 +70,9 @@ func (h header) encode() []byte {
 func decodeHeader(b []byte) (h header, err error) {
 	switch {
 	case string(b[:len(fileMagic)]) != fileMagic || !sealed(b, 0):
-		return h, fmt.Errorf("%w: wrong header", ErrDamaged)
+		return h, fmt.Errorf("%w: wrong header", errDamaged)
 	case le.Uint32(b[8:]) != fileVersion || le.Uint32(b[12:]) != 0:
-		return h, fmt.Errorf("%w: version %d, volume %d", ErrDamaged, le.Uint32(b[8:]), le.Uint32(b[12:]))
+		return h, fmt.Errorf("%w: version %d, volume %d", errDamaged, le.Uint32(b[8:]), le.Uint32(b[12:]))
 	}
 	h = header{size: int64(le.Uint64(b[16:])), chunk: int64(le.Uint64(b[24:])), token: sum(b[32:]), scope: sum(b[48:])}
 	host := b[76:140]
@@ -81,7 +81,7 @@ func decodeHeader(b []byte) (h header, err error) {
 	}
 	h.at = logfile.Position{Log: logfile.Name{Seq: int(le.Uint32(b[72:])), Host: string(host)}, Offset: int64(le.Uint64(b[64:]))}
 	if h.size < 1 || h.size > maxSize || h.chunk < 1 || h.chunk > maxSize {
-		return h, fmt.Errorf("%w: chunks of %d bytes in %d", ErrDamaged, h.chunk, h.size)
+		return h, fmt.Errorf("%w: chunks of %d bytes in %d", errDamaged, h.chunk, h.size)
 	}
 	return h, nil
 }
@@ -150,7 +150,7 @@ func newFrameReader(r io.Reader) (*frameReader, error) {
 func (f *frameReader) fill(b []byte) error {
 	_, err := io.ReadFull(f.r, b)
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("%w: it ends at device offset %d", ErrDamaged, f.done)
+		return fmt.Errorf("%w: it ends at device offset %d", errDamaged, f.done)
 	}
 	return err
 }
@@ -165,7 +165,7 @@ func (f *frameReader) next() ([]entry, error) {
 		return nil, err
 	}
 	end, n := int64(le.Uint64(b)), le.Uint32(b[8:])
-	damaged := fmt.Errorf("%w: wrong frame at byte %d", ErrDamaged, f.read)
+	damaged := fmt.Errorf("%w: wrong frame at byte %d", errDamaged, f.read)
 	if end <= f.done || end > f.size || n > maxFrameEntries {
 		return nil, damaged
 	}

@@ -151,7 +151,7 @@ func compareFiles(files ...[]byte) ([]Difference, error) {
 	for i, f := range files {
 		members = append(members, ScannedMember{Name: string(rune('a' + i)), Digests: bytes.NewReader(f)})
 	}
-	diffs, err := Compare(context.Background(), members)
+	diffs, err := compare(context.Background(), members)
 	return slices.Collect(diffs), err
 }
 
@@ -242,7 +242,7 @@ func TestHolesAreNoDifference(t *testing.T) {
 		}
 	}
 	_, whole := newReplica().digests(t, ScanJob{})
-	if _, err := compareFiles(sound, whole); !errors.Is(err, ErrIncomparable) {
+	if _, err := compareFiles(sound, whole); !errors.Is(err, errIncomparable) {
 		t.Errorf("scans with different holes: %v", err)
 	}
 }
@@ -325,7 +325,7 @@ func TestCancel(t *testing.T) {
 		if _, err := r.scan(ctx, job); !errors.Is(err, context.DeadlineExceeded) || r.released != 2<<20 {
 			t.Fatalf("error %v, released %d bytes", err, r.released)
 		}
-		if _, err := ReadAt(r.fs, testFile, testToken, nil, 0); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := readAt(r.fs, testFile, testToken, nil, 0); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("ReadAt of an incomplete file: %v", err)
 		}
 		r.released = 0
@@ -334,7 +334,7 @@ func TestCancel(t *testing.T) {
 			t.Errorf("summary %+v, want %+v", got, want)
 		}
 		p := make([]byte, 10)
-		if length, err := ReadAt(r.fs, testFile, "other", p, 5); err != nil || length != int64(len(file)) || !bytes.Equal(p, file[5:15]) {
+		if length, err := readAt(r.fs, testFile, "other", p, 5); err != nil || length != int64(len(file)) || !bytes.Equal(p, file[5:15]) {
 			t.Errorf("ReadAt: %q of %d bytes, %v", p, length, err)
 		}
 		if _, ok := readSummary(r.fs, testFile, testToken); ok {
@@ -374,7 +374,7 @@ func TestCompareRefuses(t *testing.T) {
 		flipped := bytes.Clone(good)
 		flipped[i] ^= 1 << (i % 8)
 		for _, bad := range [][]byte{flipped, good[:i]} {
-			if list, err := compareFiles(good, bad); !errors.Is(err, ErrDamaged) {
+			if list, err := compareFiles(good, bad); !errors.Is(err, errDamaged) {
 				t.Fatalf("file of %d bytes, damaged at %d: %+v, %v", len(bad), i, list, err)
 			}
 		}
@@ -388,7 +388,7 @@ func TestCompareRefuses(t *testing.T) {
 		r, job := newReplica(), ScanJob{}
 		change(r, &job)
 		_, other := r.digests(t, job)
-		if list, err := compareFiles(good, other); !errors.Is(err, ErrIncomparable) {
+		if list, err := compareFiles(good, other); !errors.Is(err, errIncomparable) {
 			t.Errorf("another %s: %+v, %v", name, list, err)
 		}
 	}

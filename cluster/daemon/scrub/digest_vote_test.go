@@ -67,7 +67,7 @@ func TestDigestsRepeatSums(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 	_, withoutSums := newReplica().digests(t, ScanJob{})
-	if _, err := compareFiles(sound, withoutSums); !errors.Is(err, ErrIncomparable) {
+	if _, err := compareFiles(sound, withoutSums); !errors.Is(err, errIncomparable) {
 		t.Errorf("files of both kinds give %v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 type verdicts = map[string]schema.VerifyVerdict
 
 // judge returns the verdicts that a comparison changes. before are the published ones.
-func judge(run schema.VerifyRun, c census, diffs Differences, before verdicts) verdicts {
+func judge(run schema.VerifyRun, c census, diffs differences, before verdicts) verdicts {
 	if run.Phase == schema.PhaseRecheck {
 		return judgeRecheck(run, c, diffs, before)
 	}
@@ -49,7 +49,7 @@ func judge(run schema.VerifyRun, c census, diffs Differences, before verdicts) v
 }
 
 // withoutMost returns the differences, and turns each majority that depends on unverified copies into a tie.
-func withoutMost(diffs Differences) Differences {
+func withoutMost(diffs differences) differences {
 	return func(yield func(Difference) bool) {
 		for d := range diffs {
 			d.Most = nil
@@ -78,7 +78,7 @@ func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 
 // judgeRecheck returns the verdicts after a repair. Only the repaired ranges were read, so a copy is equal only if the
 // first comparison has covered the rest of it.
-func judgeRecheck(run schema.VerifyRun, c census, diffs Differences, before verdicts) verdicts {
+func judgeRecheck(run schema.VerifyRun, c census, diffs differences, before verdicts) verdicts {
 	after := make(verdicts)
 	names := c.names()
 	for _, m := range names {
@@ -122,7 +122,7 @@ func keepOdd(now, before schema.Defect, c census) schema.Defect {
 }
 
 // defectOf sums up where the copy of m is wrong. compared is false if a part of it was compared with no other copy.
-func defectOf(m string, participants []string, diffs Differences, barrier schema.VerifyToken) (_ schema.Defect, compared bool) {
+func defectOf(m string, participants []string, diffs differences, barrier schema.VerifyToken) (_ schema.Defect, compared bool) {
 	compared = len(participants) > 1
 	var d defectBuilder
 	for diff := range diffs {
@@ -191,7 +191,7 @@ func sources(order schema.VerifyOrder, node string, participants []string, d Dif
 }
 
 // cover returns at most schema.MaxSpans parts that contain all differences. It leaves out the widest gaps.
-func cover(diffs Differences) (list schema.Spans) {
+func cover(diffs differences) (list schema.Spans) {
 	gap := func(i int) int64 { return list[i].Off - list[i-1].End() }
 	for d := range diffs {
 		list = append(list, d.Range)

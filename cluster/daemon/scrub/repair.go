@@ -39,7 +39,7 @@ type piece struct {
 }
 
 // planRepair divides the differences into pieces. node is the primary, and l its layout.
-func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census, diffs Differences) iter.Seq[piece] {
+func planRepair(order schema.VerifyOrder, node string, l volume.Layout, c census, diffs differences) iter.Seq[piece] {
 	return func(yield func(piece) bool) {
 		for d := range diffs {
 			p := piece{from: sources(order, node, c.names(), d), damaged: len(d.Unreadable) > 0}
@@ -98,7 +98,7 @@ type repairer struct {
 
 // repair logs the right content of the ranges that differ, many at a time. It goes on after a range without a source, and
 // returns the first error. overruled: the log has decided a sector against most copies.
-func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs Differences) (overruled bool, err error) {
+func (e *env) repair(ctx context.Context, run schema.VerifyRun, c census, diffs differences) (overruled bool, err error) {
 	r := repairer{env: e, eng: e.r.Engine(), barrier: run.Mark, members: e.newReader(), waiting: make(map[string]int)}
 	if r.eng == nil {
 		return false, errDetached

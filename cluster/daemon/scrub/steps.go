@@ -44,7 +44,7 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	found := judge(run, p.census, diffs, before)
 	result := comparison{census: p.census, run: run, diffs: diffs, found: found}
 	held := e.holdRepair(run, p.census, found)
-	if held || IsEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
+	if held || isEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
 		if err := e.publishAgreement(ctx, result); err != nil {
 			return err
 		}
@@ -221,9 +221,9 @@ func (s digestStream) Read(p []byte) (int, error) {
 }
 
 // compare returns where the participants differ. It fetches the digests of chunks only if the published ones differ.
-func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census) (Differences, error) {
+func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census) (differences, error) {
 	if c.agreed() {
-		return NoDifferences, nil
+		return noDifferences, nil
 	}
 	var members []ScannedMember
 	var failed error
@@ -241,11 +241,11 @@ func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census)
 		}
 		members = append(members, m)
 	}
-	diffs, err := Compare(ctx, members)
+	diffs, err := compare(ctx, members)
 	switch {
 	case failed != nil:
 		return nil, failed
-	case err == nil && IsEmpty(diffs):
+	case err == nil && isEmpty(diffs):
 		return nil, errors.New("the published digests differ, but those of the chunks do not")
 	}
 	return diffs, err

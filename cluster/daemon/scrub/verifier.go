@@ -156,7 +156,7 @@ func (e *env) readDigests(token string, p []byte, off int64) (length int64, err 
 	if barrier, table, found := strings.Cut(token, tableSeparator); found {
 		return e.cfg.ScrubSums.ReadTable(scrubsums.Table(table), barrier, p, off)
 	}
-	return ReadAt(e.r.FS, e.digestFile(), token, p, off)
+	return readAt(e.r.FS, e.digestFile(), token, p, off)
 }
 
 // Forget replaces the verdict about this copy by the verdict about the primary, because a full resync copies all data

@@ -1,5 +1,5 @@
 // Package services makes the application follow the primary role: it mounts the volumes of a resource, runs its systemd
-// units and holds its virtual IP. It collects the facts for package serviceplan, and executes its actions on a Machine.
+// units and holds its virtual IP. It collects the facts for package plan, and executes its actions on a Machine.
 //
 // # Guarantees
 //

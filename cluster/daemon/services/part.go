@@ -31,7 +31,7 @@ type Devices interface {
 
 // PartConfig connects a Part with its worker.
 type PartConfig struct {
-	*replica.Local
+	*replica.Replica
 	Host    Host
 	Devices Devices
 	// RestartLease returns until when the standbys wait for the next marsd; zero if they do not.
@@ -149,7 +149,7 @@ func (p *Part) hasOutgrownMount(spec service.Local) bool {
 }
 
 // Collect adds the facts, unless the node has nothing to do with a service.
-func (p *Part) Collect(s *symlinktree.Snapshot, to *plan.Input) {
+func (p *Part) Collect(s *symlinktree.Snapshot, to *plan.Facts) {
 	if p.runner == nil {
 		return
 	}
@@ -186,7 +186,7 @@ func (p *Part) Collect(s *symlinktree.Snapshot, to *plan.Input) {
 			f.Outgrown = append(f.Outgrown, v.Name)
 		}
 	}
-	to.Parts.Service = &f
+	to.Service = &f
 }
 
 // Execute begins the step of an action.

@@ -67,9 +67,9 @@ func TestOrderOfParts(t *testing.T) {
 		"a busy mount":    {restart, "unmount", "stop drop unmount mount grow add start", true},
 	} {
 		m := &recordedMachine{fails: c.fails}
-		node := &replica.Local{Replica: &replica.Replica{}}
+		node := &replica.Replica{}
 		node.Log = slog.New(slog.DiscardHandler)
-		p := &Part{PartConfig: PartConfig{Local: node, Devices: idleDevices{}}, machine: m}
+		p := &Part{PartConfig: PartConfig{Replica: node, Devices: idleDevices{}}, machine: m}
 		p.address = newAddressKeeper(m, &fencing.Enforcer{Now: time.Now}, func() time.Time { return time.Time{} }, func() {}, func() {})
 		err := c.step(p)
 		if got := strings.Join(m.calls, " "); got != c.want || (err == nil) != c.succeeds {

@@ -15,8 +15,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package tells systemd of the changes that concern the units of a resource, so that marsadm can start or stop
-// them on each node.
+// This file tells systemd of the changes that concern the units of a resource, so that marsadm can start or stop them
+// on each node.
 
 // TriggerConfig has the node whose trigger files are written.
 type TriggerConfig struct {

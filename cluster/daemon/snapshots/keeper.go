@@ -200,7 +200,7 @@ func (k *Keeper) round() {
 	if k.ctx.Err() != nil {
 		return
 	}
-	eng, in := k.engine.Load(), sync.OnceValue(k.r.Intent) // a resource without snapshots does not read it
+	eng, in := k.engine.Load(), sync.OnceValue(k.r.MemberState) // a resource without snapshots does not read it
 	k.finishTake()
 	list := k.list()
 	k.steerExports(list, eng, in)
@@ -282,11 +282,11 @@ func (k *Keeper) beginTake(a take, eng *device.Engine) {
 			t.result <- err
 			return
 		}
-		end, _ := k.extent(k.r.Intent())
+		end, _ := k.extent(k.r.MemberState())
 		a.Spec = snapshot.EndingAt(a.Spec, end)
 		_, err := eng.TakeSnapshot(ctx, a.Spec)
 		if err == nil && ctx.Err() == nil {
-			limit, why := k.extent(k.r.Intent()) // a full resync may have begun meanwhile
+			limit, why := k.extent(k.r.MemberState()) // a full resync may have begun meanwhile
 			volumesChanged := limit != 0 && limit != end
 			if why != "" || volumesChanged {
 				err = errors.Join(errors.New(cmp.Or(why, "the volumes have changed meanwhile")), k.cfg.Store.Delete(a.Name))

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"mars/cluster/status"
+	"mars/internal/format/wording"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
 )
@@ -43,9 +43,9 @@ func (r *Room) Check(dir string, bytes int64) error {
 	if free-bytes >= reserve {
 		return nil
 	}
-	err = fmt.Errorf("the file system of %s has %s free, and snapshots have to leave %s", dir, status.SizeText(free), status.SizeText(reserve))
+	err = fmt.Errorf("the file system of %s has %s free, and snapshots have to leave %s", dir, wording.SizeText(free), wording.SizeText(reserve))
 	if free >= reserve {
-		err = fmt.Errorf("%w, so %s more do not fit", err, status.SizeText(bytes))
+		err = fmt.Errorf("%w, so %s more do not fit", err, wording.SizeText(bytes))
 	}
 	return err
 }

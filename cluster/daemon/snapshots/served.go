@@ -207,7 +207,7 @@ func (x *served) detachUnused() (users string) {
 	if x.dev == nil {
 		return ""
 	}
-	err := x.detach(export.Patience) // a busy disk can need more than the timeout, and the device would count as in use
+	err := x.detach(export.CloseTimeout) // a busy disk can need more than the timeout, and the device would count as in use
 	if !errors.Is(err, kernel.ErrInUse) {
 		return "" // close handles other errors
 	}

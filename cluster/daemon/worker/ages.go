@@ -25,7 +25,7 @@ type logAges struct {
 }
 
 // noteLogEnd notes how far the logs have come, so that records have an age in real time.
-func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Input) {
+func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	if !a.Member() {
 		a.log.Store(nil)
 		return
@@ -58,7 +58,7 @@ func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Input) {
 }
 
 // knownEnd returns the end of the last record in the history that this node follows, even if it has not arrived.
-func (a *logAges) knownEnd(h *history.History, ahead []history.Part, f plan.Input) (end logfile.Position, ok bool) {
+func (a *logAges) knownEnd(h *history.History, ahead []history.Part, f plan.Facts) (end logfile.Position, ok bool) {
 	for _, part := range slices.Backward(ahead) {
 		size := part.End
 		if size < 0 {

@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -20,7 +19,6 @@ import (
 	"mars/cluster/daemon/scrub"
 	"mars/cluster/daemon/services"
 	"mars/device"
-	"mars/device/kernel"
 	"mars/device/nbd"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
@@ -45,7 +43,7 @@ func (w *Worker) buildParts() {
 	w.syncMode = w.newSyncMode()
 	w.Verifier = w.newVerifier()
 	w.Replicas = w.newReplicas()
-	w.changeTracking = resync.NewTracking(w.Local, resync.TrackingConfig{
+	w.changeTracking = resync.NewTracking(w.Replica, resync.TrackingConfig{
 		Reserves: w.cfg.Reserves,
 		Scan:     w.cfg.Scan,
 		Retry:    replica.Backoff{Min: w.cfg.RetryMax, Max: MaxHoldoff},
@@ -63,8 +61,9 @@ func (w *Worker) buildDevices(leftVolumes map[string]export.Leftover) {
 		w.Fencing.Fence.KeepIn(filepath.Join(dir, "."+string(w.Res)+".fenced"))
 	}
 	w.clients = w.shared.Exports.NewRegistry(w.Replica)
-	w.Remote = w.newRemote(w.newBackoff())
-	w.Devices = w.newDevices(leftVolumes)
+	path := w.newWritePath()
+	w.Remote = w.newRemote(path, w.newBackoff())
+	w.Devices = w.newDevices(path, leftVolumes)
 	w.Remote.Devices = w.Devices
 }
 
@@ -76,20 +75,20 @@ func (w *Worker) buildLogs() {
 		Peer: w.shared.Peers.Client, Alive: w.shared.Peers.Alive, Back: w.shared.Peers.ReconnectedSince,
 		Room: w.shared.SpaceMonitor.MayFetch, Later: w.callLater, Cut: w.damagedEnd.note, Watcher: w.auto,
 	})
-	w.logs = logs.NewFiles(w.Local, logs.FilesConfig{
+	w.logs = logs.NewFiles(w.Replica, logs.FilesConfig{
 		Fetcher: w.Fetcher, PageCache: w.shared.PageCache, Saver: w.shared.LogSaver,
 		Now: w.cfg.Now, Scan: w.cfg.Scan, Retry: w.newBackoff(),
 	})
-	w.room = &roomPart{local: w.Local, measure: w.shared.SpaceMonitor.MeasureSoon}
+	w.room = &roomPart{local: w.Replica, measure: w.shared.SpaceMonitor.MeasureSoon}
 	w.ages = &logAges{resource: w.resource, peers: w.shared.Peers}
-	w.versions = logs.NewVersions(w.Local, w.Fetcher, w.cfg.Publish)
-	w.own = logs.NewRecovery(w.Local, w.versions)
+	w.versions = logs.NewVersions(w.Replica, w.Fetcher, w.cfg.Publish)
+	w.own = logs.NewRecovery(w.Replica, w.versions)
 }
 
 // buildDisk creates the parts that check, fill and resize the disk.
 func (w *Worker) buildDisk() {
-	w.disk = attach.NewChecker(w.Local, w.messages())
-	w.switcher = logs.NewSwitcher(w.Local, logs.SwitcherConfig{
+	w.disk = attach.NewChecker(w.Replica, w.messages())
+	w.switcher = logs.NewSwitcher(w.Replica, logs.SwitcherConfig{
 		Versions: w.versions, Own: w.own, Fetcher: w.Fetcher, Clients: w.clients, Space: w.shared.Space,
 		EmergencyHold: w.cfg.EmergencyHold, FinishAdoption: w.disk.FinishAdoption,
 	})
@@ -101,17 +100,17 @@ func (w *Worker) buildDisk() {
 		CheckDisk: w.disk.CheckClosed, GivenUp: func() bool { return w.own.LastDiscarded() > 0 }, ForgetDoubts: w.forgetOldContent,
 		Expect: w.Snapshots.ExpectResync,
 	})
-	w.preResync = resync.NewPreResyncKeeper(w.Local, resync.PreResyncConfig{
+	w.preResync = resync.NewPreResyncKeeper(w.Replica, resync.PreResyncConfig{
 		Storage: w.Snapshots, Open: w.disk.OpenWithoutEngine, ErrOtherDisk: attach.ErrOtherDisk,
 		Tainted: w.own.HasDiscardedTail, ForgetMap: w.Syncer.ForgetMap,
 	})
-	w.resizer = &attach.Resizer{Local: w.Local, Devices: w.Devices, Syncer: w.Syncer, Snapshots: w.Snapshots.Store, Keeper: w.Keeper,
+	w.resizer = &attach.Resizer{Replica: w.Replica, Devices: w.Devices, Syncer: w.Syncer, Snapshots: w.Snapshots.Store, Keeper: w.Keeper,
 		Scan: w.cfg.Scan, Retry: w.newBackoff(), DiskRetry: w.newBackoff()}
 }
 
-func (w *Worker) newSyncMode() *SyncModePart {
-	return NewSyncModePart(SyncModeConfig{
-		Local: w.Local, Scan: w.cfg.Scan, Messages: w.messages(), SendReports: w.Fetcher.Report, EndKnown: w.own.EndKnown,
+func (w *Worker) newSyncMode() *syncModePart {
+	return newSyncModePart(SyncModeConfig{
+		Replica: w.Replica, Scan: w.cfg.Scan, Messages: w.messages(), SendReports: w.Fetcher.Report, EndKnown: w.own.EndKnown,
 		ConfirmDurably: w.Fetcher.ConfirmDurably,
 		HasOwnDevice:   func() bool { return w.Devices.Exists() && !w.Remote.IsDisklessClient() },
 		LeasedMembers:  w.clients.LeasedMembers,
@@ -119,7 +118,7 @@ func (w *Worker) newSyncMode() *SyncModePart {
 }
 
 // newDevices returns the devices of a resource; they are not open yet.
-func (w *Worker) newDevices(left map[string]export.Leftover) *export.DeviceSet {
+func (w *Worker) newDevices(path writePath, left map[string]export.Leftover) *export.DeviceSet {
 	further := slices.DeleteFunc(slices.Sorted(maps.Keys(left)), func(name string) bool { return name == volume.First })
 	return export.NewDeviceSet(w.Replica, w.Remote.Layout, func(name string) export.Config {
 		dev := symlinktree.Resource(volume.DeviceName(w.Res, name))
@@ -129,11 +128,8 @@ func (w *Worker) newDevices(left map[string]export.Leftover) *export.DeviceSet {
 			delete(left, name) // a later volume of this name has nothing to take over
 		}
 		return export.Config{
-			Block: w.cfg.BlockDevices, Fuse: w.cfg.FuseDevices, Space: w.Remote.Route, ReadOnly: w.Remote.LooksReadOnly,
-			Open: func(eng *device.Engine) (export.Exported, error) {
-				cfg := device.ExportConfig{Engine: eng, Space: w.Remote.Route, Resource: string(dev), Volume: name, Clients: w.clients.Volume(name)}
-				return w.shared.Exports.Open(cfg, waiting)
-			},
+			Block: w.cfg.BlockDevices, Fuse: w.cfg.FuseDevices, Space: path.route, ReadOnly: w.Remote.LooksReadOnly,
+			Open: func(eng *device.Engine) (export.Exported, error) { return path.open(name, eng, waiting) },
 			Left: index, Down: w.shared.Leftovers.LastAlive(), Inherited: waiting.Take, Waiting: waiting,
 			Ends: w.Closing.Load, HandOver: w.shared.Leftovers.HandsOver, RetryMin: w.cfg.RetryMin, RetryMax: w.cfg.RetryMax,
 			Give: func(list []nbd.Handed) { w.shared.Leftovers.KeepHanded(dev, list) },
@@ -142,11 +138,12 @@ func (w *Worker) newDevices(left map[string]export.Leftover) *export.DeviceSet {
 }
 
 // newRemote returns the part for remote attachments.
-func (w *Worker) newRemote(retry replica.Backoff) *diskless.Part {
+func (w *Worker) newRemote(path writePath, retry replica.Backoff) *diskless.Part {
 	socketDir, hasSockets := w.shared.Exports.SocketDir()
-	cfg := diskless.Config{Local: w.Local, Clients: w.clients, Peer: w.shared.Peers.Client, Retry: retry,
+	cfg := diskless.Config{Route: path.route, Space: path.guarded,
+		Replica: w.Replica, Clients: w.clients, Peer: w.shared.Peers.Client, Retry: retry,
 		Lineage: func() *lineage.Tracker { return w.versions.Lineage }, Rotate: func(next logfile.Name) error { return w.switcher.Rotate(next) },
-		MemoryFS: vfs.OS, Memory: socketDir, Timeout: cmp.Or(w.cfg.NBDDeadTimeout, kernel.DefaultConfig().DeadConn)}
+		MemoryFS: vfs.OS, Memory: socketDir, Timeout: w.forwardTimeout()}
 	if !hasSockets {
 		cfg.MemoryFS, cfg.Memory = w.FS, w.Path(schema.MemberLocalDir)
 	}
@@ -154,7 +151,7 @@ func (w *Worker) newRemote(retry replica.Backoff) *diskless.Part {
 }
 
 func (w *Worker) newAutoPart() *autorole.Part {
-	return w.shared.Auto.NewPart(autorole.PartConfig{Local: w.Local,
+	return w.shared.Auto.NewPart(autorole.PartConfig{Replica: w.Replica,
 		ID:        func() int64 { return w.held.Resource },
 		HasDevice: func() bool { return w.Devices.Exists() && !schema.Opened.Of(w.Res, w.Node).Exists(w.Tree) },
 		Apply: func(batch []change.Op) error {
@@ -164,7 +161,7 @@ func (w *Worker) newAutoPart() *autorole.Part {
 
 func (w *Worker) newServicePart() *services.Part {
 	return services.NewPart(services.PartConfig{
-		Local: w.Local, Host: w.shared.Services, Devices: w.Devices, Exclude: w.clients.Exclude,
+		Replica: w.Replica, Host: w.shared.Services, Devices: w.Devices, Exclude: w.clients.Exclude,
 		RestartLease: w.auto.RestartLease, EndRestart: func() { w.shared.Auto.EndRestart(w.Res) },
 	})
 }

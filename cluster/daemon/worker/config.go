@@ -43,7 +43,7 @@ type Config struct {
 	SyncInterval    time.Duration
 	EmergencyHold   time.Duration
 	WritebackAge    time.Duration
-	DiskPatience    time.Duration
+	DiskGracePeriod time.Duration
 	DiskDeadline    time.Duration
 	NBDDeadTimeout  time.Duration
 

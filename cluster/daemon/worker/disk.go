@@ -54,7 +54,7 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 	var problems map[string]string
 	if diskstate.HasVolumes(s, w.Res, w.Node) {
 		layout = diskstate.Layout(s, w.Res, w.Node)
-		if problems, err = attach.OpenVolumes(w.Local, s, disk, layout); err != nil {
+		if problems, err = attach.OpenVolumes(w.Replica, s, disk, layout); err != nil {
 			return nil, errors.Join(err, disk.Close(), w.own.PublishClosedEnd(ctx))
 		}
 	}
@@ -94,7 +94,7 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 	if w.cfg.KernelLogs {
 		maxRecord = 4096
 	}
-	written := device.OpenRegionTracker(w.FS, w.Path(schema.WrittenFile), size, w.cfg.SyncSizes.Region, end,
+	written := device.OpenChangeTracker(w.FS, w.Path(schema.WrittenFile), size, w.cfg.SyncSizes.Region, end,
 		w.disk.WrittenInvalidReason(s, in))
 	if adopted {
 		written = nil // the disk was changed without it
@@ -106,16 +106,16 @@ func (w *Worker) attach(ctx context.Context) (func(), error) {
 	eng, err := device.OpenEngine(ctx, device.EngineConfig{
 		MaxRecord: maxRecord, ZeroesAsWrites: w.cfg.KernelLogs,
 		Resource: string(w.Res), Host: w.Node, Disk: disk, Chain: chain, Size: size,
-		Journal: checkpointer{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
-		Written:        written,
-		Evidence:       fingerprint,
-		Empty:          w.disk.EmptyMapOwner(s, in, adopted),
-		Agreed:         w.scrubSums,
-		Lineage:        tracker,
-		Transfers:      w.limits.transfers,
-		PageCache:      w.shared.PageCache,
-		Snapshots:      w.Snapshots.Store,
-		DirectPatience: w.cfg.BypassTimeout(), FullFails: !w.cfg.Emergency, Throttle: w.cfg.Throttle,
+		Positions: checkpointer{w.Replica}, Now: w.cfg.Now, RecordAge: w.ages.recordAge, Log: w.Log,
+		Changes:       written,
+		Fingerprint:   fingerprint,
+		Empty:         w.disk.EmptyMapOwner(s, in, adopted),
+		ScrubSums:     w.scrubSums,
+		Lineage:       tracker,
+		Transfers:     w.limits.transfers,
+		PageCache:     w.shared.PageCache,
+		Snapshots:     w.Snapshots.Store,
+		BypassTimeout: w.cfg.BypassTimeout(), FullFails: !w.cfg.Emergency, Throttle: w.cfg.Throttle,
 		Durability: w.cfg.Durability, SyncInterval: w.cfg.SyncInterval, WritebackAge: w.cfg.WritebackAge,
 		WritebackBytes: w.cfg.writebackBytes(),
 		IndexLimit:     max(minIndex, int(w.cfg.IndexMemory/device.ExtentBytes)),
@@ -161,7 +161,7 @@ func (w *Worker) publishSocketPath() {
 // while the disk completes no writes. With block devices it is at least as long as the kernel waits for the next marsd:
 // after an I/O error a file system would stop.
 func (c Config) BypassTimeout() time.Duration {
-	timeout := 2 * c.DiskPatience
+	timeout := 2 * c.DiskGracePeriod
 	if c.BlockDevices != nil {
 		_, dead := c.BlockDevices.Timeouts()
 		return max(timeout, dead)
@@ -254,7 +254,7 @@ func (w *Worker) reportLostTail() {
 		return
 	}
 	w.Syncer.Stop() // it would write its own source into the link
-	in := w.Intent()
+	in := w.MemberState()
 	if !in.Member {
 		return
 	}

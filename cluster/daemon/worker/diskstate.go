@@ -62,7 +62,7 @@ func (w *Worker) estimateReserve(now time.Time, st device.Status) {
 }
 
 // addDiskFailure keeps the planner from steps that need a failed disk. Their pauses would delay a handover or a detach.
-func addDiskFailure(f *plan.Input, st device.Status) {
+func addDiskFailure(f *plan.Facts, st device.Status) {
 	if st.DiskFailure == nil {
 		return
 	}

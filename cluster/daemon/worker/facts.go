@@ -13,27 +13,26 @@ import (
 )
 
 // facts returns what plan.Decide has to know about this node beside the links. The parts add their facts to it.
-func (w *Worker) facts(s *symlinktree.Snapshot) plan.Input {
+func (w *Worker) facts(s *symlinktree.Snapshot) plan.Facts {
 	members := symlinktree.Members(s, w.Res)
-	var f plan.Input
-	f.Facts = plan.Facts{
+	f := plan.Facts{
 		Node: w.Node, Busy: w.step.name, Holdoff: w.step.backoff.Reason(), ResizeFailed: w.resizer.Retry.Reason(), Closing: w.Closing.Load(),
 		Recovered: w.own.Recovered(), Damage: w.own.Damage(), GivenUp: w.own.MaxDiscardedSeq(), OtherDisk: w.disk.Other(),
 		Alive: w.shared.Peers.Alive(), Heard: w.heard && w.shared.Peers.FirstContactDone(members), Unconfirmed: w.shared.Merger.Unconfirmed(s, w.Res),
 		Restored: w.shared.Merger.RestoredTo(w.Res),
 		OtherLog: w.Fetcher.OtherLog(s), RotateSize: w.limits.rotateSize.Load(), Space: w.shared.Space.State(string(w.Res), w.emergencyLimit()),
 	}
-	f.Parts.Step = plan.StepFacts{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed}
-	f.Parts.OwnLog = w.own.Facts()
-	f.Parts.UnheardSuccessors = w.startWait.unheard
+	f.Step = plan.StepFacts{Promotes: w.step.becomingPrimary, Bypasses: w.step.bypassing, Failed: w.step.failed}
+	f.OwnLog = w.own.Facts()
+	f.UnheardSuccessors = w.startWait.unheard
 	f.SyncQueued = !w.syncTurn(s, f.Alive)
 	f.Protected = w.Snapshots.Protected()
 	if f.Protected {
 		f.PastLacksRoom = w.Snapshots.LacksRoom()
 	}
 	chain, eng := w.Storage()
-	w.logs.AddFacts(&f.Facts, chain)
-	w.Devices.Facts(&f.Facts)
+	w.logs.AddFacts(&f, chain)
+	w.Devices.Facts(&f)
 	if eng == nil {
 		return f
 	}
@@ -43,7 +42,7 @@ func (w *Worker) facts(s *symlinktree.Snapshot) plan.Input {
 	f.Withheld = rewinds || st.RewindMark || w.PITR.Unfinished()
 	w.engineFacts(&f, chain, st)
 	addDiskFailure(&f, st)
-	w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage)
+	w.logs.StaleFacts(&f, st, w.versions.Lineage)
 	f.Unheard = w.shared.Peers.PendingMember(members, f.Current.Host)
 	f.Refused = w.shared.Peers.RefusedMember(members)
 	if schema.Primary.Of(w.Res).Get(s) == f.Node && f.Mode != plan.ModeLogging {
@@ -56,7 +55,7 @@ func (w *Worker) facts(s *symlinktree.Snapshot) plan.Input {
 			}
 		}
 		recent, settled := w.designationAge(s)
-		f.Parts.RecentDesignation = recent
+		f.RecentDesignation = recent
 		f.Awaited = w.shared.Peers.Awaited(asked, settled)
 		f.TailCutAt = w.logs.TailCutAt()
 	}
@@ -64,10 +63,10 @@ func (w *Worker) facts(s *symlinktree.Snapshot) plan.Input {
 }
 
 // engineFacts adds the state of the engine and its log.
-func (w *Worker) engineFacts(f *plan.Input, chain *logfile.Chain, st device.Status) {
+func (w *Worker) engineFacts(f *plan.Facts, chain *logfile.Chain, st device.Status) {
 	f.Current = st.Current
 	f.Size = st.Size
-	w.resizer.Facts(&f.Facts, st.Growth)
+	w.resizer.Facts(f, st.Growth)
 	f.Tainted = st.Current == w.own.DiskAheadOf() || w.disk.Adopted()
 	if st.IngestEnd.Log == st.Current {
 		f.Ingested = st.IngestEnd.Offset

@@ -90,7 +90,7 @@ func (w *Worker) polledInputs() (now polledInputs) {
 
 // noteIdle notes after a round whether the resource is idle: there is nothing to do or to report, and nothing runs that
 // only time changes. before are the inputs at the beginning of the round.
-func (w *Worker) noteIdle(before polledInputs, f *plan.Input, actions []plan.Action, msgs message.Set) {
+func (w *Worker) noteIdle(before polledInputs, f *plan.Facts, actions []plan.Action, msgs message.Set) {
 	nothingToDo := w.logs.Listed() && !slices.ContainsFunc(actions, plan.IsWork) && len(msgs) == 0
 	works := w.step.name != "" || slices.ContainsFunc(w.parts, replica.Part.Busy)
 	waits := plan.RoleDeviceOf(f).Held || plan.PeersOf(f).Awaited != nil || f.SyncQueued || !f.Heard

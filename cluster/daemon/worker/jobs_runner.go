@@ -15,8 +15,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This part of the package runs the jobs that marsadm on this node requests for one resource. Such work, as a backup or a
-// rollback, needs the open disk, which only marsd has.
+// This file runs the jobs that marsadm on this node requests for one resource. Such work, as a backup or a rollback,
+// needs the open disk, which only marsd has.
 //
 // # Guarantees
 //

@@ -12,7 +12,7 @@ import (
 // roomPart tells the node how much room the logs of a resource take, and limits the size of the current one.
 type roomPart struct {
 	replica.NopPart
-	local   *replica.Local
+	local   *replica.Replica
 	measure func() // asks the node to measure its space soon
 
 	logs int // their number in the last round
@@ -22,7 +22,7 @@ type roomPart struct {
 	emergencyLimit atomic.Int64
 }
 
-func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
+func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	var bytes int64
 	for _, l := range f.Logs {
 		bytes += l.Size
@@ -34,7 +34,7 @@ func (p *roomPart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
 		p.measure() // a fast writer fills several logs between two periodic measurements
 	}
 	if eng := p.local.Engine(); eng != nil {
-		f.Parts.LogLimit = &plan.LimitLog{Size: eng.LogLimit()}
+		f.LogLimit = &plan.LimitLog{Size: eng.LogLimit()}
 	}
 }
 

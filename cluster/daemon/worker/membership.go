@@ -125,7 +125,7 @@ func (w *Worker) finishBeginning(s *symlinktree.Snapshot) error {
 }
 
 // release publishes how far the end of the membership has come.
-func (w *Worker) release(f *plan.Input, keepsRecoveryWindow bool) {
+func (w *Worker) release(f *plan.Facts, keepsRecoveryWindow bool) {
 	dev := plan.RoleDeviceOf(f)
 	inUse := dev.OpenCount > 0 || dev.HeldInUse
 	switch {

@@ -37,20 +37,20 @@ func (w *Worker) listParts() []replica.Part {
 		pitrPart{resource: w.resource, pitr: w.PITR, devices: w.Devices, step: &w.step, alone: w.auto.Alone},
 		archivePart{archiver: w.Archiver},
 		w.room,
-		fetch.NewRelayPart(w.Local, w.cfg.Scan),
-		logs.NewBacklogMeter(w.Local, logs.BacklogConfig{Space: &w.limits.backlogs, Reserves: w.cfg.Reserves, WritebackAge: w.cfg.WritebackAge}),
+		fetch.NewRelayPart(w.Replica, w.cfg.Scan),
+		logs.NewBacklogMeter(w.Replica, logs.BacklogConfig{Space: &w.limits.backlogs, Reserves: w.cfg.Reserves, WritebackAge: w.cfg.WritebackAge}),
 		fetchPart{fetcher: w.Fetcher},
 		w.damagedEnd,
 		syncPart{syncer: w.Syncer, limit: w.syncLimit},
 		readRepairPart{replicas: w.Replicas},
-		repair.NewRepairer(w.ctx, w.Local, w.cfg.RetryMax),
+		repair.NewRepairer(w.ctx, w.Replica, w.cfg.RetryMax),
 		w.changeTracking,
-		logs.NewBlankCheck(w.ctx, w.Local),
+		logs.NewBlankCheck(w.ctx, w.Replica),
 	}
 }
 
 // leads reports whether this node is actual and designated primary, and is going to stay that.
-func leads(s *symlinktree.Snapshot, r symlinktree.Resource, f *plan.Input) bool {
+func leads(s *symlinktree.Snapshot, r symlinktree.Resource, f *plan.Facts) bool {
 	designated := schema.Primary.Of(r).Get(s) == f.Node && !f.Deposed
 	return designated && f.Mode == plan.ModeLogging && !f.Closing
 }
@@ -84,8 +84,8 @@ type requestPart struct {
 	liftFence func(order symlinktree.Stamp)
 }
 
-func (p requestPart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
-	f.Parts.Requests = &plan.RequestFacts{Fence: p.Fencing.Fence.State(), HasDevice: p.devices.Exists()}
+func (p requestPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	f.Requests = &plan.RequestFacts{Fence: p.Fencing.Fence.State(), HasDevice: p.devices.Exists()}
 }
 
 func (p requestPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
@@ -112,13 +112,13 @@ type fusePart struct {
 	detach  replica.Transition // of the unwanted device that this round has found
 }
 
-func (p *fusePart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
+func (p *fusePart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	p.attach, p.detach = nil, nil
 	if f.Busy == "" {
 		p.attach, p.detach = p.devices.FuseSteps()
 	}
-	f.Parts.FuseMissing = len(p.attach) > 0
-	f.Parts.FuseUnwanted = p.detach != nil
+	f.FuseMissing = len(p.attach) > 0
+	f.FuseUnwanted = p.detach != nil
 }
 
 func (p *fusePart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
@@ -140,7 +140,7 @@ type snapshotPart struct {
 	keeper *snapshots.Keeper
 }
 
-func (p snapshotPart) Finish(*symlinktree.Snapshot, *plan.Input, message.Set) { p.keeper.Wake() }
+func (p snapshotPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.keeper.Wake() }
 
 // verifyPart runs the scrubs, which compare the copies.
 type verifyPart struct {
@@ -149,7 +149,7 @@ type verifyPart struct {
 	verifier *scrub.Verifier
 }
 
-func (p verifyPart) Finish(s *symlinktree.Snapshot, f *plan.Input, _ message.Set) {
+func (p verifyPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	p.verifier.Round(s, leads(s, p.res, f))
 }
 
@@ -162,7 +162,7 @@ type policyPart struct {
 	policyController *archiver.PolicyController
 }
 
-func (p policyPart) Finish(s *symlinktree.Snapshot, _ *plan.Input, _ message.Set) {
+func (p policyPart) Finish(s *symlinktree.Snapshot, _ *plan.Facts, _ message.Set) {
 	p.policyController.Round(s)
 }
 
@@ -172,7 +172,7 @@ type archivePart struct {
 	archiver *archiver.Archiver
 }
 
-func (p archivePart) Finish(*symlinktree.Snapshot, *plan.Input, message.Set) { p.archiver.Round() }
+func (p archivePart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.archiver.Round() }
 
 // fetchPart copies the logs of other members.
 type fetchPart struct {
@@ -180,7 +180,7 @@ type fetchPart struct {
 	fetcher *fetch.Fetcher
 }
 
-func (p fetchPart) Collect(_ *symlinktree.Snapshot, f *plan.Input) { p.fetcher.Facts(&f.Facts) }
+func (p fetchPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) { p.fetcher.Facts(f) }
 
 func (p fetchPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
 	switch a := a.(type) {
@@ -194,13 +194,13 @@ func (p fetchPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Tran
 	return nil, true
 }
 
-func (p fetchPart) Finish(*symlinktree.Snapshot, *plan.Input, message.Set) { p.fetcher.Looked() }
+func (p fetchPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) { p.fetcher.Looked() }
 
 // damagedEndPart tells the next round that a fetch has found a damaged record at the end of a copy.
 type damagedEndPart struct {
 	replica.NopPart
 	step *step
-	at   logfile.Position // see plan.PartFacts.DamagedEnd
+	at   logfile.Position // see plan.Facts.DamagedEnd
 }
 
 // note records where the copy has to be truncated; see fetch.Config.Cut.
@@ -210,11 +210,11 @@ func (p *damagedEndPart) note(log logfile.Name, at int64) {
 	}
 }
 
-func (p *damagedEndPart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
-	f.Parts.DamagedEnd = p.at
+func (p *damagedEndPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	f.DamagedEnd = p.at
 }
 
-func (p *damagedEndPart) Finish(*symlinktree.Snapshot, *plan.Input, message.Set) {
+func (p *damagedEndPart) Finish(*symlinktree.Snapshot, *plan.Facts, message.Set) {
 	p.at = logfile.Position{}
 }
 
@@ -225,7 +225,7 @@ type syncPart struct {
 	limit  func() (limit int, prefer []string)
 }
 
-func (p syncPart) Collect(_ *symlinktree.Snapshot, f *plan.Input) { p.syncer.Facts(&f.Facts) }
+func (p syncPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) { p.syncer.Facts(f) }
 
 func (p syncPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transition, bool) {
 	switch a := a.(type) {

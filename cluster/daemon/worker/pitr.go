@@ -26,8 +26,8 @@ type pitrPart struct {
 }
 
 // Collect counts the users of a device for whose removal a rollback waits.
-func (p pitrPart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
-	facts := &f.Parts.Rewind
+func (p pitrPart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	facts := &f.Rewind
 	facts.Wanted = p.pitr.WantsClosed()
 	awaitsClose := f.Withheld && facts.Wanted
 	if f.Busy != "" || !awaitsClose || !p.devices.Exported() {
@@ -61,7 +61,7 @@ func (p pitrPart) closeDevice(context.Context) (apply func(), err error) {
 }
 
 // Finish tells the pitr.Controller whether a rollback may write.
-func (p pitrPart) Finish(s *symlinktree.Snapshot, f *plan.Input, _ message.Set) {
+func (p pitrPart) Finish(s *symlinktree.Snapshot, f *plan.Facts, _ message.Set) {
 	primary := leads(s, p.Res, f)
 	deviceGone := f.Withheld && p.step.name == "" && !p.devices.Exists()
 	p.pitr.Round(pitr.Device{Primary: primary, Log: f.Current, Hidden: primary && deviceGone && p.alone()})
@@ -70,7 +70,7 @@ func (p pitrPart) Finish(s *symlinktree.Snapshot, f *plan.Input, _ message.Set) 
 // atBarrier decides what happens when the disk reaches a barrier; see device.EngineConfig.AtMark.
 func (w *Worker) atBarrier(token string) (snapshot.Spec, bool) {
 	if snapshot.IsRewindBarrier(token) {
-		in := w.Intent()
+		in := w.MemberState()
 		in.Attach = true // a detach also writes back
 		return snapshot.Spec{}, snapshots.Refusal(in) == ""
 	}

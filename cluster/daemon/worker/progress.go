@@ -45,7 +45,7 @@ func IsProgress(at schema.Place, e symlinktree.Entry) bool {
 func (w *Worker) NoteProgress() { wait.TrySend(w.schedule.progressed) }
 
 // noteUnsteady notes after a round whether a transition runs, or the primary role is about to move.
-func (w *Worker) noteUnsteady(s *symlinktree.Snapshot, f *plan.Input) {
+func (w *Worker) noteUnsteady(s *symlinktree.Snapshot, f *plan.Facts) {
 	primary := schema.Primary.Of(w.Res).Get(s)
 	roleMoves := f.Current.Host != primary || schema.Serving.Of(w.Res, primary).Get(s).To != ""
 	if w.step.name != "" || roleMoves || f.Closing {

@@ -34,7 +34,7 @@ func (w *Worker) publishUnconfirmed(s *symlinktree.Snapshot, unconfirmed bool) {
 }
 
 // publish writes the status links that have changed. A node that is no member any more deletes them.
-func (w *Worker) publish(s *symlinktree.Snapshot, f plan.Input, msgs message.Set) {
+func (w *Worker) publish(s *symlinktree.Snapshot, f plan.Facts, msgs message.Set) {
 	r, node := w.Res, w.Node
 	if !schema.Disk.Of(r, node).Exists(s) {
 		if w.Remote.IsDisklessClient() {
@@ -66,15 +66,15 @@ func (w *Worker) publish(s *symlinktree.Snapshot, f plan.Input, msgs message.Set
 	w.publishDiskState(msgs, st)
 	w.syncMode.Publish(s, msgs, st)
 	if w.step.name == "" && f.Mode != plan.ModeDetached && !w.shared.Merger.Unconfirmed(w.Links(), r) {
-		w.versions.PublishProgress(f.Facts, st, w.own.EndsPublished()) // a transition publishes its links itself, in its own order
+		w.versions.PublishProgress(f, st, w.own.EndsPublished()) // a transition publishes its links itself, in its own order
 	}
-	w.versions.PublishFetched(f.Facts)
+	w.versions.PublishFetched(f)
 	w.publishBatching(s)
 	w.publishRates(st)
 	w.disk.ReportFault(s, msgs, st)
 	w.Freezer.Report(msgs)
 	w.switcher.ReportRemovedLog(s, msgs)
-	if w.logs.SourceDamage(f.Facts) != nil {
+	if w.logs.SourceDamage(f) != nil {
 		for _, key := range []string{plan.ReasonReplayStop, plan.ReasonRefetch} {
 			msgs[key] = cmp.Or(msgs[key], w.messages().Current(key).Message)
 		}
@@ -95,7 +95,7 @@ func (w *Worker) publishDiskClosed(s *symlinktree.Snapshot) {
 
 // roleHasDevice reports whether the links of the member have to show a device. The device of a remote attachment counts
 // only while this node is primary, restarts as primary, or is being demoted.
-func (w *Worker) roleHasDevice(s *symlinktree.Snapshot, f plan.Input) bool {
+func (w *Worker) roleHasDevice(s *symlinktree.Snapshot, f plan.Facts) bool {
 	if !w.Devices.Exists() {
 		return false
 	}
@@ -108,7 +108,7 @@ func (w *Worker) roleHasDevice(s *symlinktree.Snapshot, f plan.Input) bool {
 }
 
 // publishStanding publishes whether the replica is unconfirmed or protected.
-func (w *Worker) publishStanding(s *symlinktree.Snapshot, f plan.Input) {
+func (w *Worker) publishStanding(s *symlinktree.Snapshot, f plan.Facts) {
 	w.publishUnconfirmed(s, f.Unconfirmed)
 	if f.Protected || schema.Protected.Of(w.Res, w.Node).Exists(s) {
 		show(w, schema.Protected, f.Protected)
@@ -119,7 +119,7 @@ func (w *Worker) publishStanding(s *symlinktree.Snapshot, f plan.Input) {
 }
 
 // publishActivity publishes the role, and which of replay, fetch and sync run.
-func (w *Worker) publishActivity(s *symlinktree.Snapshot, f plan.Input, st device.Status, exported bool) {
+func (w *Worker) publishActivity(s *symlinktree.Snapshot, f plan.Facts, st device.Status, exported bool) {
 	show(w, schema.IsPrimary, exported || f.Mode == plan.ModeLogging || w.step.becomingPrimary)
 	// a pause has begun only when the disk is at a log position
 	show(w, schema.IsReplaying, f.Replaying() || w.step.name == plan.Replay{On: false}.String())
@@ -156,7 +156,7 @@ func (w *Worker) publishExport(eng *device.Engine, st device.Status) {
 }
 
 // publishDamage publishes what is wrong with the logs or the content of the disk.
-func (w *Worker) publishDamage(s *symlinktree.Snapshot, f plan.Input, st device.Status) {
+func (w *Worker) publishDamage(s *symlinktree.Snapshot, f plan.Facts, st device.Status) {
 	show(w, schema.ReplayCode, replayCode(w.replayStopErr(st, f), f))
 	show(w, schema.LogDamage, damageLink(f.Damage))
 	if o := f.OtherDisk; o != nil {
@@ -168,7 +168,7 @@ func (w *Worker) publishDamage(s *symlinktree.Snapshot, f plan.Input, st device.
 
 // publishEmergency keeps has-emergency set until writes are logged again, because the views and most commands read
 // only that link. It is set whenever is-emergency is.
-func (w *Worker) publishEmergency(f plan.Input, st device.Status) {
+func (w *Worker) publishEmergency(f plan.Facts, st device.Status) {
 	unlogged := st.Mode == device.Bypassing || st.Mode == device.Draining
 	if f.Space.Emergency || w.step.bypassing || unlogged {
 		show(w, schema.HasEmergency, true)
@@ -199,7 +199,7 @@ func (w *Worker) publishSlowRequest() {
 
 // replayPausedStamp returns the stamp of the switch that has paused replay, if the disk is exactly at a log position
 // and stays there; else 0.
-func (w *Worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Input, st device.Status) symlinktree.Stamp {
+func (w *Worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Facts, st device.Status) symlinktree.Stamp {
 	allowed := schema.AllowReplay.Of(w.Res, w.Node).Read(s)
 	exact := st.DirtyEnd == st.Applied.Offset && st.Applied == st.IngestEnd
 	idle := w.step.name == "" && f.Mode == plan.ModeIdle && !f.Pausing && st.Mode == device.Idle
@@ -210,7 +210,7 @@ func (w *Worker) replayPausedStamp(s *symlinktree.Snapshot, f plan.Input, st dev
 }
 
 // replayStopErr returns why replay or recovery has stopped; nil if it has not.
-func (w *Worker) replayStopErr(st device.Status, f plan.Input) error {
+func (w *Worker) replayStopErr(st device.Status, f plan.Facts) error {
 	switch {
 	case w.own.Damage() != nil:
 		return errors.Join(w.own.DamageErr(), syscall.EBADMSG)
@@ -221,12 +221,12 @@ func (w *Worker) replayStopErr(st device.Status, f plan.Input) error {
 	case w.waitsForMissingLog(f):
 		return fs.ErrNotExist
 	}
-	return w.logs.SourceDamage(f.Facts)
+	return w.logs.SourceDamage(f)
 }
 
 // waitsForMissingLog reports whether replay needs the rest of a log that the primary has deleted, and that no other
 // member has sent.
-func (w *Worker) waitsForMissingLog(f plan.Input) bool {
+func (w *Worker) waitsForMissingLog(f plan.Facts) bool {
 	missing := w.Fetcher.Missing()
 	if missing.Log.IsZero() {
 		return false

@@ -38,5 +38,5 @@ func TestRoundKeepsNewRestore(t *testing.T) {
 
 // bareResource returns r0 on a.
 func bareResource(tree *symlinktree.Tree) resource {
-	return resource{Local: &replica.Local{Replica: &replica.Replica{Node: "a", Res: "r0", Tree: tree}}}
+	return resource{Replica: &replica.Replica{Node: "a", Res: "r0", Tree: tree}}
 }

@@ -21,7 +21,7 @@ func damageLink(d *plan.Damage) schema.Damage {
 
 // replayCode returns the value of the original's link replay-code: 0 running, 1 finished, 2 incomplete, <0 -errno,
 // followed by the MARS error and a repeated byte if they are known.
-func replayCode(stopped error, f plan.Input) symlinktree.ReplayCode {
+func replayCode(stopped error, f plan.Facts) symlinktree.ReplayCode {
 	code := 1
 	var corrupt *logfile.CorruptError
 	var torn *logfile.TornError

@@ -19,7 +19,7 @@ import (
 
 // cleanUp deletes what this node has left of an ended membership, and releases that. Status links go at once, files and
 // logs only when the disk is closed. It runs in each round, because peers can bring links back.
-func (w *Worker) cleanUp(f *plan.Input) {
+func (w *Worker) cleanUp(f *plan.Facts) {
 	s := w.Tree.Snapshot()
 	w.held.succeeded = schema.Disk.Of(w.Res, w.Node).Exists(s)
 	if w.held.Phase == schema.HeldActive || (w.held.Phase == "" && !plan.HasLeft(s, w.Res, w.Node)) {
@@ -120,7 +120,7 @@ func (w *Worker) removeLocalFiles() {
 }
 
 // deleteLogs deletes the logs of a deleted resource. Those of a later resource are in its history, or are still empty.
-func (w *Worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Input) {
+func (w *Worker) deleteLogs(s *symlinktree.Snapshot, f *plan.Facts) {
 	if len(f.Logs) == 0 || !w.rescan() {
 		return
 	}

@@ -26,7 +26,7 @@ func (w *Worker) openExport() {
 }
 
 // demote makes this node secondary. The device disappears only when the disk has everything, because another program
-// can wait for that and use the disk then. A disk that completes no writes delays it only by Config.DiskPatience: the
+// can wait for that and use the disk then. A disk that completes no writes delays it only by Config.DiskGracePeriod: the
 // log has them.
 func (w *Worker) demote(ctx context.Context) (apply func(), err error) {
 	eng := w.Engine()
@@ -61,7 +61,7 @@ func (w *Worker) demote(ctx context.Context) (apply func(), err error) {
 // members without a limit, so it fails if marsd is stopping.
 func (w *Worker) closeDevice(eng *device.Engine) (used bool, err error) {
 	if w.Closing.Load() {
-		defer time.AfterFunc(export.LeavePatience, func() { eng.AbandonConfirm(); w.Fencing.Abandon() }).Stop()
+		defer time.AfterFunc(export.LeaveTimeout, func() { eng.AbandonConfirm(); w.Fencing.Abandon() }).Stop()
 	}
 	return w.Devices.Close()
 }
@@ -80,7 +80,7 @@ func (w *Worker) detachKeepingDevice(ctx context.Context) (apply func(), err err
 	failedFlushes := w.openDisk.Epoch()
 	w.Devices.Leave(ctx)
 	w.Remote.WriterLock.Close()
-	patient, cancel = context.WithTimeout(ctx, export.LeavePatience)
+	patient, cancel = context.WithTimeout(ctx, export.LeaveTimeout)
 	defer cancel()
 	synced := make(chan error, 1)
 	eng.Flush(func(err error) { synced <- err })

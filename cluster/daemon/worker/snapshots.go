@@ -55,7 +55,7 @@ func (w *Worker) openSnapshots(left map[schema.SnapshotPart]export.Leftover) {
 		Turns: w.limits.archiveTurns, FirstImages: w.limits.firstImages, ReadRate: w.limits.verifiers.Share,
 	})
 	w.policyController = &archiver.PolicyController{
-		Local: w.Local, Storage: w.Snapshots, Archiver: w.Archiver, Silences: w.shared.Peers.Silences, Scan: w.cfg.Scan,
+		Replica: w.Replica, Storage: w.Snapshots, Archiver: w.Archiver, Silences: w.shared.Peers.Silences, Scan: w.cfg.Scan,
 	}
 	w.Keeper = snapshots.New(w.Replica, snapshots.Config{
 		Store: w.Snapshots.Store, Changed: changed, OpenRecoveryWindow: w.PITR.Open, Poll: w.cfg.Scan, Lease: symlinktree.HoldLease,

@@ -129,10 +129,10 @@ func (w *Worker) awaitTurn() {
 func (w *Worker) freePlace() { w.start.ticket.Load().leave() }
 
 // noteStart frees the place after a round that has begun no transition.
-func (w *Worker) noteStart(s *symlinktree.Snapshot, f *plan.Input) {
+func (w *Worker) noteStart(s *symlinktree.Snapshot, f *plan.Facts) {
 	if w.step.name == "" {
 		w.freePlace()
-		lacksNews := !f.Heard || len(f.Parts.UnheardSuccessors) > 0
+		lacksNews := !f.Heard || len(f.UnheardSuccessors) > 0
 		w.start.awaitsContact = lacksNews && f.Mode != plan.ModeLogging && schema.Primary.Of(w.Res).Is(s, w.Node)
 	}
 }

@@ -77,7 +77,7 @@ func (w *Worker) isStartDecided(s *symlinktree.Snapshot) bool {
 }
 
 // noteRole ends the wait when this node is primary anyway: by a lease, or because its device has stayed in use.
-func (w *Worker) noteRole(f *plan.Input) {
+func (w *Worker) noteRole(f *plan.Facts) {
 	if f.Mode == plan.ModeLogging {
 		w.startWait = startWait{}
 	}

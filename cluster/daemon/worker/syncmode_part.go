@@ -14,7 +14,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package carries out and publishes the sync mode that package serveplan chooses.
+// The code in syncmode*.go carries out and publishes the sync mode that package plan chooses.
 //
 // In synchronous and semi-synchronous mode, a FLUSH on the primary waits until other members have the log. Either they
 // report how much of it their copies have, and the engine counts them, or the fencing enforcer makes the FLUSH wait for
@@ -22,7 +22,7 @@ import (
 
 // SyncModeConfig connects a Part with the worker of its resource.
 type SyncModeConfig struct {
-	*replica.Local
+	*replica.Replica
 	Scan           time.Duration // see cluster.Config
 	Messages       message.Board
 	SendReports    func(on bool)                    // to the primary
@@ -32,8 +32,8 @@ type SyncModeConfig struct {
 	LeasedMembers  func() int                       // see plan.SyncModeFacts
 }
 
-// SyncModePart applies the sync mode of one resource to its engine, and publishes it. Only the goroutine of the worker uses it.
-type SyncModePart struct {
+// syncModePart applies the sync mode of one resource to its engine, and publishes it. Only the goroutine of the worker uses it.
+type syncModePart struct {
 	replica.NopPart
 	SyncModeConfig
 
@@ -45,14 +45,14 @@ type SyncModePart struct {
 	tooFewSince time.Time // zero: there are enough standbys
 }
 
-// NewSyncModePart returns the part of a resource. It continues the promise of an earlier marsd.
-func NewSyncModePart(cfg SyncModeConfig) *SyncModePart {
-	return &SyncModePart{SyncModeConfig: cfg, promise: schema.SyncPromise.Of(cfg.Res, cfg.Node).Get(cfg.Tree)}
+// newSyncModePart returns the part of a resource. It continues the promise of an earlier marsd.
+func newSyncModePart(cfg SyncModeConfig) *syncModePart {
+	return &syncModePart{SyncModeConfig: cfg, promise: schema.SyncPromise.Of(cfg.Res, cfg.Node).Get(cfg.Tree)}
 }
 
-// Collect adds the facts for plan.SteerSyncMode.
-func (p *SyncModePart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
-	f.Parts.SyncMode = &plan.SyncModeFacts{
+// Collect adds the facts for plan.steerSyncMode.
+func (p *syncModePart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
+	f.SyncMode = &plan.SyncModeFacts{
 		Promise:       p.promise,
 		HasOwnDevice:  p.HasOwnDevice(),
 		LeasedMembers: p.LeasedMembers(),
@@ -60,7 +60,7 @@ func (p *SyncModePart) Collect(_ *symlinktree.Snapshot, f *plan.Input) {
 }
 
 // Execute carries out plan.SetSyncMode.
-func (p *SyncModePart) Execute(s *symlinktree.Snapshot, a plan.Action) (_ replica.Transition, handled bool) {
+func (p *syncModePart) Execute(s *symlinktree.Snapshot, a plan.Action) (_ replica.Transition, handled bool) {
 	set, ok := a.(plan.SetSyncMode)
 	if !ok {
 		return nil, false
@@ -78,7 +78,7 @@ func (p *SyncModePart) Execute(s *symlinktree.Snapshot, a plan.Action) (_ replic
 	return nil, true
 }
 
-func (p *SyncModePart) noteStandbys(standbys plan.Standbys) {
+func (p *syncModePart) noteStandbys(standbys plan.Standbys) {
 	p.standbys = standbys.Wanted
 	switch {
 	case standbys.Wanted == 0:
@@ -91,7 +91,7 @@ func (p *SyncModePart) noteStandbys(standbys plan.Standbys) {
 }
 
 // refuseFlushes lets each FLUSH fail while this node has a successor.
-func (p *SyncModePart) refuseFlushes(successor string) {
+func (p *syncModePart) refuseFlushes(successor string) {
 	var refusal error
 	if successor != "" {
 		refusal = fmt.Errorf("resource %s: %s has been promoted, and does not get these writes: %w", p.Res, successor, syscall.ESHUTDOWN)
@@ -104,7 +104,7 @@ func (p *SyncModePart) refuseFlushes(successor string) {
 }
 
 // storePromise keeps the promise for the next round and the next marsd.
-func (p *SyncModePart) storePromise(s *symlinktree.Snapshot, set plan.SetSyncMode) {
+func (p *syncModePart) storePromise(s *symlinktree.Snapshot, set plan.SetSyncMode) {
 	if set.Mode.Members == 0 && p.promise == (schema.Promise{}) {
 		return
 	}
@@ -115,7 +115,7 @@ func (p *SyncModePart) storePromise(s *symlinktree.Snapshot, set plan.SetSyncMod
 }
 
 // countMembers tells the engine for how many members a FLUSH waits.
-func (p *SyncModePart) countMembers(mode symlinktree.SyncMode) {
+func (p *syncModePart) countMembers(mode symlinktree.SyncMode) {
 	if p.standbys > 0 {
 		p.Engine().SetConfirm(device.Confirm{}) // the fencing enforcer adds the standbys to each FLUSH
 		return

@@ -24,7 +24,7 @@ const WaitScans = 5
 
 // Publish publishes the sync mode in force, and since when members lack confirmed writes. A resource whose sync
 // mode was never set gets no such links.
-func (p *SyncModePart) Publish(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
+func (p *syncModePart) Publish(s *symlinktree.Snapshot, msgs message.Set, st device.Status) {
 	if link := schema.ConfirmsDurably.Of(p.Res, p.Node); p.durable || link.Exists(s) {
 		p.Put(link.To(p.durable))
 	}
@@ -71,7 +71,7 @@ func (p *SyncModePart) Publish(s *symlinktree.Snapshot, msgs message.Set, st dev
 }
 
 // status completes the status of the engine, which does not know the standbys.
-func (p *SyncModePart) status(engine device.ConfirmStatus) device.ConfirmStatus {
+func (p *syncModePart) status(engine device.ConfirmStatus) device.ConfirmStatus {
 	switch {
 	case p.standbys > 0:
 		return device.ConfirmStatus{
@@ -92,7 +92,7 @@ func modeOf(c device.Confirm) symlinktree.SyncMode {
 }
 
 // unansweredFlush returns the message about a FLUSH that waits for members.
-func (p *SyncModePart) unansweredFlush(s *symlinktree.Snapshot, c device.ConfirmStatus) string {
+func (p *syncModePart) unansweredFlush(s *symlinktree.Snapshot, c device.ConfirmStatus) string {
 	missing := slices.DeleteFunc(symlinktree.Members(s, p.Res), func(m string) bool { return m == p.Node || slices.Contains(c.Have, m) })
 	cause := "these do not have it: " + strings.Join(missing, ", ")
 	if len(missing) == 0 {

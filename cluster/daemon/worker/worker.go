@@ -86,7 +86,7 @@ type Worker struct {
 	preResync        *resync.PreResyncKeeper
 	resizer          *attach.Resizer
 	scrubSums        *scrubsums.Store
-	syncMode         *SyncModePart
+	syncMode         *syncModePart
 	changeTracking   *resync.Tracking
 	service          *services.Part
 	damagedEnd       *damagedEndPart
@@ -96,7 +96,7 @@ type Worker struct {
 
 // resource is what a worker shares with its parts in this package.
 type resource struct {
-	*replica.Local
+	*replica.Replica
 	cfg *Config
 }
 
@@ -124,14 +124,14 @@ type completion struct {
 
 // newWorker returns the worker of a resource, which does not run yet. It does not call others, whose lock may be held.
 func newWorker(r symlinktree.Resource, cfg *Config, shared *Shared, limits *limits, others siblings) *Worker {
-	res := resource{cfg: cfg, Local: &replica.Local{
-		Replica: (&replica.Replica{Node: cfg.Node, Res: r, Root: cfg.Root, Tree: shared.Tree, FS: cfg.FS,
-			Log: cfg.Log.With(logkey.Resource, string(r))}).Init(),
-		DiskGracePeriod: cfg.DiskPatience, DiskDeadline: cfg.DiskDeadline, DiscardZeroes: cfg.DiscardZeroes,
+	res := resource{cfg: cfg, Replica: &replica.Replica{
+		Node: cfg.Node, Res: r, Root: cfg.Root, Tree: shared.Tree, FS: cfg.FS, Log: cfg.Log.With(logkey.Resource, string(r)),
+		DiskGracePeriod: cfg.DiskGracePeriod, DiskDeadline: cfg.DiskDeadline, DiscardZeroes: cfg.DiscardZeroes,
 		Confirmed: func(s *symlinktree.Snapshot) bool {
 			return shared.Peers.FirstContactDone(symlinktree.Members(s, r)) && !shared.Merger.Unconfirmed(s, r)
 		},
 	}}
+	res.Init()
 	w := &Worker{
 		resource: res, shared: shared, limits: limits, siblings: others,
 		done: make(chan struct{}), calls: make(chan func(), 4), settled: make(chan struct{}),
@@ -258,7 +258,7 @@ func (w *Worker) round() {
 }
 
 // decide returns the plan of a round, and its facts. It executes the preliminary actions that come before that plan.
-func (w *Worker) decide(s *symlinktree.Snapshot) (plan.Input, plan.Plan) {
+func (w *Worker) decide(s *symlinktree.Snapshot) (plan.Facts, plan.Plan) {
 	common := w.facts(s)
 	for {
 		f := common

@@ -11,8 +11,8 @@ import (
 // program is the beginning of each tag of marsd.
 const program = "marsd-userspace"
 
-// Older stands for the releases that all have the same tag, which does not tell their version.
-const Older = "older"
+// older stands for the releases that all have the same tag, which does not tell their version.
+const older = "older"
 
 // Of returns the tag for a version of marsd. The original's marsadm reads digits at the end, or before a parenthesis, as
 // the build number of an old kernel module, so the version is in brackets.
@@ -27,15 +27,15 @@ func Version(tag string) string {
 	if version, ok := strings.CutPrefix(rest, "["); ok {
 		return strings.TrimSuffix(version, "]")
 	}
-	return Older
+	return older
 }
 
 // IsOlder reports whether the last marsd of host was one of the Older releases.
-func IsOlder(t schema.Getter, host string) bool {
-	return Version(schema.Buildtag.Of(host).Get(t)) == Older
+func IsOlder(t schema.Reader, host string) bool {
+	return Version(schema.Buildtag.Of(host).Get(t)) == older
 }
 
 // HasVersion reports whether host runs neither one of the Older releases nor other software.
-func HasVersion(t schema.Getter, host string) bool {
+func HasVersion(t schema.Reader, host string) bool {
 	return strings.HasPrefix(schema.Buildtag.Of(host).Get(t), program+"[")
 }

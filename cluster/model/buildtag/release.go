@@ -28,7 +28,7 @@ type Release struct {
 func Current() Release { return Release{Version: build.Version(), Level: currentLevel} }
 
 // ReleaseOf returns the release that has run on host last. ok is false if the links tell of none.
-func ReleaseOf(t schema.Getter, host string) (r Release, ok bool) {
+func ReleaseOf(t schema.Reader, host string) (r Release, ok bool) {
 	tag, ok := schema.Buildtag.Of(host).Lookup(t)
 	if !ok {
 		return Release{}, false
@@ -45,7 +45,7 @@ func (r Release) IsCompatible() bool { return currentLevel-1 <= r.Level && r.Lev
 
 // AllHave reports whether the last marsd of each host has the features of a level. It guards a new feature for one
 // release, after which no compatible node lacks it.
-func AllHave(t schema.Getter, level Level, hosts ...string) bool {
+func AllHave(t schema.Reader, level Level, hosts ...string) bool {
 	return !slices.ContainsFunc(hosts, func(host string) bool {
 		release, _ := ReleaseOf(t, host)
 		return release.Level < level

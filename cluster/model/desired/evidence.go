@@ -9,7 +9,7 @@ func (k *Key) Evidence() setting.Evidence {
 		return setting.ByPools
 	case Spread:
 		return setting.ByLabels
-	case ReplaceAfter:
+	case replaceAfter:
 		return setting.ByLink
 	}
 	return setting.EvidenceOf(k.Link)

@@ -16,7 +16,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package reads and writes cluster.yaml, the desired state of a cluster.
+// The code in file*.go reads and writes cluster.yaml, the desired state of a cluster.
 
 // DefaultsKey is the key of the defaults in cluster.yaml.
 const DefaultsKey = "defaults"
@@ -76,7 +76,7 @@ func (r *reader) defaults(of entry) Settings {
 // size reads the size of a volume.
 func (r *reader) size(e entry, res Resource, name string) {
 	r.text(e, func(text string) (err error) {
-		res.Sizes[name], err = ParseSize(text)
+		res.Sizes[name], err = parseSize(text)
 		return err
 	})
 }

@@ -42,7 +42,7 @@ var (
 		optional("", "manual", func(s *Spec) *int { return &s.Copies.Copies }, positive, strconv.Itoa))
 	Pool         = key("pool", Copies.Link, reference("", func(s *Spec) *string { return &s.Copies.Pool }))
 	Spread       = key("spread", Copies.Link, reference("", func(s *Spec) *string { return &s.Copies.Spread }))
-	ReplaceAfter = key("replace-after", Copies.Link, seconds("", func(s *Spec) *int64 { return &s.Copies.ReplaceAfter }))
+	replaceAfter = key("replace-after", Copies.Link, seconds("", func(s *Spec) *int64 { return &s.Copies.ReplaceAfter }))
 	SyncMode     = keyOf(setting.SyncMode.Row, field("", func(s *Spec) *symlinktree.SyncMode { return &s.SyncMode },
 		byRow(setting.SyncMode), func(m symlinktree.SyncMode) string { return strings.ReplaceAll(m.String(), ",", " ") }))
 	SyncDurable  = switchOf(setting.SyncDurable, func(s *Spec) *bool { return &s.SyncDurable })
@@ -69,7 +69,7 @@ var (
 	Retention = key(setting.Retention.Row.Key, schema.WantedRetention.Row,
 		span("keep", func(s *Spec) *time.Duration { return &s.Retention.Keep }),
 		optional("daily", Off, func(s *Spec) *int { return &s.Retention.Daily }, input.Count, strconv.Itoa),
-		optional("max-size", Off, func(s *Spec) *int64 { return &s.Retention.MaxSize }, ParseSize, input.FormatSize))
+		optional("max-size", Off, func(s *Spec) *int64 { return &s.Retention.MaxSize }, parseSize, input.FormatSize))
 	Archive = key(setting.Archive.Row.Key, schema.WantedArchive.Row,
 		reference("target", func(s *Spec) *string { return &s.Archive.Target }),
 		seconds("keep", func(s *Spec) *int64 { return &s.Archive.Keep }),
@@ -105,8 +105,8 @@ func (k *Key) Path(f Field) string {
 // Check returns an error if the field cannot have a text.
 func (f Field) Check(text string) error { return f.parse(new(Spec), text) }
 
-// ParseSize refuses a unit in lower case, which means 1000 to marsadm and 1024 to LVM.
-func ParseSize(text string) (int64, error) { return input.Size(text, input.Binary) }
+// parseSize refuses a unit in lower case, which means 1000 to marsadm and 1024 to LVM.
+func parseSize(text string) (int64, error) { return input.Size(text, input.Binary) }
 
 func key(name string, link *schema.Row, fields ...Field) *Key {
 	return register(&Key{Name: name, Link: link, Fields: fields})

@@ -39,7 +39,7 @@ func Initial() Spec {
 }
 
 // SpecOf reads the values of a resource.
-func SpecOf(t schema.Getter, r symlinktree.Resource) Spec {
+func SpecOf(t schema.Reader, r symlinktree.Resource) Spec {
 	s := Spec{
 		BlockSize: schema.BlockSize.Of(r).Get(t), Copies: pool.PolicyOf(t, r), SyncMode: schema.SyncMode.Of(r).Get(t),
 		Failover: schema.AutoFailover.Of(r).Get(t), Follow: schema.Follow.Of(r).Get(t), Activation: !schema.Activation.Of(r).Is(t, false),

@@ -39,12 +39,12 @@ func SizeKey(name string) string {
 }
 
 // Defaults returns the stored defaults.
-func Defaults(t schema.Getter) Settings {
+func Defaults(t schema.Reader) Settings {
 	return Settings(schema.NewResources.Get(t)).Without((*Key).IsOfService)
 }
 
 // SizesOf returns the sizes of the volumes of a resource, also if it is only requested; none if it does not exist.
-func SizesOf(t schema.Getter, r symlinktree.Resource) map[string]int64 {
+func SizesOf(t schema.Reader, r symlinktree.Resource) map[string]int64 {
 	sizes := map[string]int64{}
 	if size := schema.Placed.Of(r).Get(t).Size; size > 0 {
 		sizes[volume.First] = size
@@ -58,7 +58,7 @@ func SizesOf(t schema.Getter, r symlinktree.Resource) map[string]int64 {
 }
 
 // Read returns the state of a cluster. Each resource has the keys in which it differs from a new one.
-func Read(t symlinktree.ReadonlyTree) State {
+func Read(t symlinktree.Reader) State {
 	st := State{Voters: &Voters{Nodes: schema.Voters.Get(t).Nodes}, Defaults: Defaults(t)}
 	fresh := Initial().With(st.Defaults)
 	for _, r := range symlinktree.Resources(t) {
@@ -88,7 +88,7 @@ type Stored struct {
 const storedVersion = 1
 
 // Document returns the Stored of a resource as JSON.
-func Document(t symlinktree.ReadonlyTree, r symlinktree.Resource) []byte {
+func Document(t symlinktree.Reader, r symlinktree.Resource) []byte {
 	spec := SpecOf(t, r)
 	d := Stored{Version: storedVersion, Settings: spec.Settings(spec.StoredKeys()...), Defaults: Defaults(t), Voters: schema.Voters.Get(t).Nodes}
 	d.SafeDefaults = true

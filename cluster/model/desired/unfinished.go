@@ -25,7 +25,7 @@ const (
 )
 
 // LeftByApply returns the resources of a record that are missing, or still differ from the applied file.
-func LeftByApply(t symlinktree.ReadonlyTree, record schema.UnfinishedCommand) []string {
+func LeftByApply(t symlinktree.Reader, record schema.UnfinishedCommand) []string {
 	return left(record, func(name string) bool {
 		if name == WholeCluster {
 			return !clusterHas(t, record.Wants[name])
@@ -35,7 +35,7 @@ func LeftByApply(t symlinktree.ReadonlyTree, record schema.UnfinishedCommand) []
 }
 
 // LeftByRestore returns the resources of a record that still lack their data or their settings.
-func LeftByRestore(t symlinktree.ReadonlyTree, record schema.UnfinishedCommand) []string {
+func LeftByRestore(t symlinktree.Reader, record schema.UnfinishedCommand) []string {
 	return left(record, func(name string) bool {
 		if name == WholeCluster {
 			return len(schema.Voters.Get(t).Nodes) == 0 && len(Defaults(t)) == 0
@@ -54,7 +54,7 @@ func left(record schema.UnfinishedCommand, hasWork func(name string) bool) []str
 	return names
 }
 
-func isRestored(t symlinktree.ReadonlyTree, r symlinktree.Resource) bool {
+func isRestored(t symlinktree.Reader, r symlinktree.Resource) bool {
 	_, incomplete := schema.CloneOf(t, r)
 	if incomplete || len(SizesOf(t, r)) == 0 || schema.Unconfigured.Of(r).Exists(t) {
 		return false
@@ -65,7 +65,7 @@ func isRestored(t symlinktree.ReadonlyTree, r symlinktree.Resource) bool {
 }
 
 // clusterHas reports whether the voters and the defaults have some values. The voters can be given as their number.
-func clusterHas(t symlinktree.ReadonlyTree, wants map[string]string) bool {
+func clusterHas(t symlinktree.Reader, wants map[string]string) bool {
 	if want, given := wants[VotersKey]; given {
 		voters := schema.Voters.Get(t)
 		if want != setting.VoterNames(voters) && want != strconv.Itoa(len(voters.Nodes)) {
@@ -80,14 +80,14 @@ func clusterHas(t symlinktree.ReadonlyTree, wants map[string]string) bool {
 }
 
 // resourceHas reports whether a resource exists, and its keys have some values. A volume may be larger.
-func resourceHas(t symlinktree.ReadonlyTree, r symlinktree.Resource, wants map[string]string) bool {
+func resourceHas(t symlinktree.Reader, r symlinktree.Resource, wants map[string]string) bool {
 	sizes := SizesOf(t, r)
 	if len(sizes) == 0 {
 		return false
 	}
 	met := map[string]bool{}
 	for name, size := range sizes {
-		want, err := ParseSize(wants[SizeKey(name)])
+		want, err := parseSize(wants[SizeKey(name)])
 		met[SizeKey(name)] = err == nil && size >= want
 	}
 	spec := SpecOf(t, r)

@@ -12,7 +12,7 @@ import (
 )
 
 // PossibleVoters returns the nodes that can become voters now.
-func PossibleVoters(t symlinktree.ReadonlyTree, silent func(node string) bool) []string {
+func PossibleVoters(t symlinktree.Reader, silent func(node string) bool) []string {
 	return lists.Filter(symlinktree.Hosts(t), func(node string) bool {
 		return trust.StandingOf(t, node) == trust.Member && !silent(node)
 	})
@@ -20,7 +20,7 @@ func PossibleVoters(t symlinktree.ReadonlyTree, silent func(node string) bool) [
 
 // SpreadVoters returns count of the able nodes, sorted. It takes the preferred ones first, and then those of the sites
 // with the fewest voters.
-func SpreadVoters(t symlinktree.ReadonlyTree, able []string, count int, preferred []string) (chosen []string) {
+func SpreadVoters(t symlinktree.Reader, able []string, count int, preferred []string) (chosen []string) {
 	able = slices.Clone(able)
 	atSite := map[string]int{}
 	rank := func(node string) int {
@@ -39,13 +39,13 @@ func SpreadVoters(t symlinktree.ReadonlyTree, able []string, count int, preferre
 }
 
 // RemovedVoters returns the voters that have left the cluster.
-func RemovedVoters(t symlinktree.ReadonlyTree) []string {
+func RemovedVoters(t symlinktree.Reader) []string {
 	return lists.Filter(schema.Voters.Get(t).Nodes, func(node string) bool { return trust.StandingOf(t, node) == trust.Removed })
 }
 
 // ReplacedVoters returns the voters with the removed ones replaced by other nodes. It returns nil if none is removed,
 // if one of the others cannot vote now, or if too few nodes can.
-func ReplacedVoters(t symlinktree.ReadonlyTree, silent func(node string) bool) []string {
+func ReplacedVoters(t symlinktree.Reader, silent func(node string) bool) []string {
 	voters := schema.Voters.Get(t).Nodes
 	removed := RemovedVoters(t)
 	able := PossibleVoters(t, silent)

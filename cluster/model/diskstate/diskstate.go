@@ -33,7 +33,7 @@ type State struct {
 }
 
 // Of returns the state of the disk of host.
-func Of(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) State {
+func Of(t schema.Reader, r symlinktree.Resource, host string) State {
 	if m := message.Of(r, host).Get(t, message.KeyDiskState); m.Reason.Code == message.DiskDown {
 		return State{Kind(m.Reason.Arg(message.Kind)), m.Lamport, true}
 	}
@@ -85,7 +85,7 @@ func (x Reserve) Message() message.Message {
 }
 
 // ReserveOf returns the reserve of host, if it is a primary without its disk.
-func ReserveOf(t schema.Getter, r symlinktree.Resource, host string) (x Reserve, known bool) {
+func ReserveOf(t schema.Reader, r symlinktree.Resource, host string) (x Reserve, known bool) {
 	reason := message.Of(r, host).Get(t, message.KeyDiskReserve).Reason
 	log, logErr := time.ParseDuration(reason.Arg(message.Log) + "s")
 	index, err := time.ParseDuration(reason.Arg(message.Index) + "s")

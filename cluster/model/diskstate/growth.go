@@ -5,7 +5,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package defines the links by which a device grows while every replica stays consistent.
+// The code in growth*.go defines the links by which a device grows while every replica stays consistent.
 //
 // The new part of the device begins as zeroes, and each member zeroes that part of its own disk:
 //
@@ -29,7 +29,7 @@ func ExtendZeroed(zeroed, next schema.Range) schema.Range {
 // ReplicaSize returns the largest size with which host has opened its disk, in bytes. The disk has no data of the device
 // beyond it. It returns 0 if host has published none, or if the link describes an earlier replica:
 // join-resource, invalidate and set-replay begin a new one.
-func ReplicaSize(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) int64 {
+func ReplicaSize(t schema.Reader, r symlinktree.Resource, host string) int64 {
 	size := schema.ReplicaSize.Of(r, host).Read(t)
 	if schema.SkipCheck.Of(r, host).Read(t).Stamp > size.Stamp {
 		return 0
@@ -47,39 +47,52 @@ type Sizes struct {
 }
 
 // ReadSizes returns the sizes for host.
-func ReadSizes(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) Sizes {
+//
+// A member gets the new part of a grown device in one of two ways. If the primary has zeroed that part, the member zeroes
+// it, too, and stays consistent: it keeps its present size until its replay reaches the layout record (ByLog). Otherwise
+// it has to copy the part, so Replica is the whole device at once, and the member is inconsistent until then.
+//
+// A member is in one of these states:
+//
+//   - It has not opened its disk yet, or its resync is unfinished. It copies everything, unless it only lacks a volume.
+//   - It is complete, but the device has grown by several steps, or not by zeroes. It follows the layouts one by one.
+//   - It is complete, and at most one growth by zeroes is ahead or announced. It prepares its disk for that one.
+func ReadSizes(t schema.Reader, r symlinktree.Resource, host string) Sizes {
 	device := schema.Size.Of(r).Get(t)
 	opened := ReplicaSize(t, r, host)
-	has := schema.SyncStatus.Of(r, host).Get(t)
-	s := Sizes{Device: device, Replica: device}
+	synced := schema.SyncStatus.Of(r, host).Get(t)
+	byCopy := Sizes{Device: device, Replica: device}
 	if opened == 0 || device <= 0 {
-		return s
+		return byCopy
 	}
-	if has < opened {
-		if ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
-			s.Replica, s.ByLog = opened, true
-		}
-		return s // else the member copies the new part with the rest
+	if synced >= opened {
+		return sizesOfComplete(t, r, host, device, max(opened, min(synced, device))) // a device never shrinks, even if the link size does
 	}
-	has = max(opened, min(has, device)) // a device never shrinks, even if the link size does
+	if ConsistentSize(t, r, host) > 0 { // it copies a volume, and the earlier ones follow the log
+		return Sizes{Device: device, Replica: opened, ByLog: true}
+	}
+	return byCopy
+}
+
+// sizesOfComplete returns the sizes for a member whose disk has the right content up to complete.
+func sizesOfComplete(t schema.Reader, r symlinktree.Resource, host string, device, complete int64) Sizes {
 	published, zeroed := schema.Layout.Of(r).Get(t), schema.GrownByZeroes.Of(r).Get(t)
-	grown := growthEnd(published, has)
-	byZeroes := has >= zeroed.From && zeroed.To >= grown
-	if has < device && (grown < device || !byZeroes) {
+	grown := growthEnd(published, complete)
+	byZeroes := complete >= zeroed.From && zeroed.To >= grown
+	byLog := Sizes{Device: device, Replica: complete, ByLog: true}
+	if complete < device && (grown < device || !byZeroes) {
 		if published.IsPlain() {
-			return s // the member copies the new part
+			return Sizes{Device: device, Replica: device} // the member copies the new part
 		}
-		s.Replica, s.ByLog = has, true
-		if grown > has && (byZeroes || !Layout(t, r, host).IsPlain()) { // further volumes allow no other growth
-			s.ZeroTo = grown
+		if grown > complete && (byZeroes || !Layout(t, r, host).IsPlain()) { // further volumes allow no other growth
+			byLog.ZeroTo = grown
 		}
-		return s
+		return byLog
 	}
-	s.Replica, s.ByLog = has, true
-	if to := max(device, schema.Pending(t, schema.GrowTo.Of(r), schema.Size.Of(r))); to > has {
-		s.ZeroTo = to
+	if to := max(device, schema.Pending(t, schema.GrowTo.Of(r), schema.Size.Of(r))); to > complete {
+		byLog.ZeroTo = to
 	}
-	return s
+	return byLog
 }
 
 // DeclareSize returns the value of the link faked-H after H has declared that its disk has the right content from an offset

@@ -10,7 +10,7 @@ import (
 )
 
 // Layout returns the layout with which host has opened its disks; that of the resource if host has published none.
-func Layout(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) volume.Layout {
+func Layout(t schema.Reader, r symlinktree.Resource, host string) volume.Layout {
 	if ReplicaSize(t, r, host) > 0 {
 		return schema.ReplicaLayout.Of(r, host).Get(t)
 	}
@@ -18,12 +18,12 @@ func Layout(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) vo
 }
 
 // HasVolumes reports whether the resource, or the replica of host, has or had further volumes.
-func HasVolumes(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) bool {
+func HasVolumes(t schema.Reader, r symlinktree.Resource, host string) bool {
 	return !schema.Layout.Of(r).Get(t).IsPlain() || !Layout(t, r, host).IsPlain()
 }
 
 // VolumeDisk returns the disk of host for a volume. Its path is "" if host has none.
-func VolumeDisk(t schema.Getter, r symlinktree.Resource, host string, v volume.Volume) schema.DiskOfVolume {
+func VolumeDisk(t schema.Reader, r symlinktree.Resource, host string, v volume.Volume) schema.DiskOfVolume {
 	if v.Name == volume.First {
 		return schema.DiskOfVolume{Path: schema.Disk.Of(r, host).Get(t)}
 	}
@@ -35,7 +35,7 @@ func VolumeDisk(t schema.Getter, r symlinktree.Resource, host string, v volume.V
 
 // ConsistentSize returns the address before which host has whole and consistent volumes, whatever it lacks of later
 // ones. It is 0 if there is none, and for a resource that has never had a further volume.
-func ConsistentSize(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) int64 {
+func ConsistentSize(t schema.Reader, r symlinktree.Resource, host string) int64 {
 	if !HasVolumes(t, r, host) {
 		return 0
 	}
@@ -55,7 +55,7 @@ func ConsistentSize(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host st
 }
 
 // SyncUnfinished reports whether host copies, or its replay has not reached the end of its last resync.
-func SyncUnfinished(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) bool {
+func SyncUnfinished(t schema.Reader, r symlinktree.Resource, host string) bool {
 	at, known := schema.Replay.Of(r, host).Lookup(t)
 	end, ends := schema.SyncPos.Of(r, host).Lookup(t)
 	end.Min, end.Len = end.End(), 0
@@ -67,7 +67,7 @@ func SyncUnfinished(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host st
 // Lacks returns the volumes that host has no consistent copy of, although it has the earlier ones. These include a
 // removed volume until the replay of host has reached its removal, and a new one that host will have to copy. It returns
 // nil if host has all, and if it has none.
-func Lacks(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) (list []volume.Volume) {
+func Lacks(t schema.Reader, r symlinktree.Resource, host string) (list []volume.Volume) {
 	size, own := ConsistentSize(t, r, host), Layout(t, r, host)
 	if size == 0 {
 		return nil
@@ -84,7 +84,7 @@ func Lacks(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) (li
 }
 
 // LacksAtPosition returns the volumes that host lacks, except those that are added after its position.
-func LacksAtPosition(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) []volume.Volume {
+func LacksAtPosition(t schema.Reader, r symlinktree.Resource, host string) []volume.Volume {
 	list := Lacks(t, r, host)
 	if len(list) == 0 {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package proves from the links that no client has ever written to a resource, so that restore --all can
-// replace it without a loss. Its functions are pure.
+// This file proves from the links that no client has ever written to a resource, so that restore --all can replace it
+// without a loss. Its functions are pure.
 //
 // A resource in pools begins with zeroes at the start of its first log. Its logs grow without any write by the barriers
 // of scrubs and of new volumes, so the primary publishes up to which position they have only barriers.
@@ -23,7 +23,7 @@ import (
 // The links of an attached primary lag behind its log. The proof is final only while all disks are closed.
 
 // UnwrittenDoubt returns why a resource may have data; "" if it provably has none.
-func UnwrittenDoubt(t symlinktree.ReadonlyTree, r symlinktree.Resource) string {
+func UnwrittenDoubt(t symlinktree.Reader, r symlinktree.Resource) string {
 	placement := schema.Placed.Of(r).Get(t)
 	if placement.Creator == "" {
 		return "it has begun with the content of a disk"
@@ -48,7 +48,7 @@ func UnwrittenDoubt(t symlinktree.ReadonlyTree, r symlinktree.Resource) string {
 
 // UnwrittenOn reports whether the links of one member show that it has only zeroes. Unlike Doubt it does not need the
 // placement, which belongs to only one side of a resource that was created twice.
-func UnwrittenOn(t symlinktree.ReadonlyTree, r symlinktree.Resource, h *history.History, host, opponent string) bool {
+func UnwrittenOn(t symlinktree.Reader, r symlinktree.Resource, h *history.History, host, opponent string) bool {
 	if !hasOnlyLoggedContent(t, r, h, host) || h.HasUnlogged(host, opponent) {
 		return false
 	}
@@ -57,7 +57,7 @@ func UnwrittenOn(t symlinktree.ReadonlyTree, r symlinktree.Resource, h *history.
 }
 
 // hasOnlyLoggedContent reports whether all disks of a member were made for it in a pool, and have changed only by logs.
-func hasOnlyLoggedContent(t symlinktree.ReadonlyTree, r symlinktree.Resource, h *history.History, host string) bool {
+func hasOnlyLoggedContent(t symlinktree.Reader, r symlinktree.Resource, h *history.History, host string) bool {
 	replica := schema.PoolReport.Of(r, host).Get(t).ID
 	for _, v := range Layout(t, r, host).Volumes() {
 		name, pooled := pool.NameOf(VolumeDisk(t, r, host, v).Path)
@@ -70,7 +70,7 @@ func hasOnlyLoggedContent(t symlinktree.ReadonlyTree, r symlinktree.Resource, h 
 }
 
 // UnwrittenUntil reports whether the history of host has no write up to a position.
-func UnwrittenUntil(t symlinktree.ReadonlyTree, r symlinktree.Resource, h *history.History, host string, at logfile.Position) bool {
+func UnwrittenUntil(t symlinktree.Reader, r symlinktree.Resource, h *history.History, host string, at logfile.Position) bool {
 	adds := func(part history.Stretch) bool {
 		if part.Log == at.Log {
 			part.To = at.Offset
@@ -84,7 +84,7 @@ func UnwrittenUntil(t symlinktree.ReadonlyTree, r symlinktree.Resource, h *histo
 }
 
 // provenPositions returns the positions at which the resource is known to have only zeroes.
-func provenPositions(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []logfile.Position) {
+func provenPositions(t symlinktree.Reader, r symlinktree.Resource) (list []logfile.Position) {
 	placement := schema.Placed.Of(r).Get(t)
 	for _, replica := range placement.Replicas {
 		if replica.ID == placement.Creator {

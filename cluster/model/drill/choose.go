@@ -17,7 +17,7 @@ import (
 type Members func(host string) member.State
 
 // SeenBy returns the members of a resource for an observer.
-func SeenBy(t symlinktree.ReadonlyTree, r symlinktree.Resource, o member.Observer) Members {
+func SeenBy(t symlinktree.Reader, r symlinktree.Resource, o member.Observer) Members {
 	return member.In(t, r).SeenBy(o).State
 }
 
@@ -31,7 +31,7 @@ var postponing = []member.Defect{
 }
 
 // Obstacle returns why a member must not begin or continue a drill of a resource; "" if it may.
-func Obstacle(t symlinktree.ReadonlyTree, r symlinktree.Resource, members Members, host string) string {
+func Obstacle(t symlinktree.Reader, r symlinktree.Resource, members Members, host string) string {
 	if why := resourceObstacle(t, r, members); why != "" {
 		return why
 	}
@@ -42,7 +42,7 @@ func Obstacle(t symlinktree.ReadonlyTree, r symlinktree.Resource, members Member
 }
 
 // resourceObstacle keeps drills away from a failover, and from a resource that does not have its content yet.
-func resourceObstacle(t symlinktree.ReadonlyTree, r symlinktree.Resource, members Members) string {
+func resourceObstacle(t symlinktree.Reader, r symlinktree.Resource, members Members) string {
 	primary := schema.Primary.Of(r).Get(t)
 	_, isIncomplete := schema.CloneOf(t, r)
 	switch {
@@ -62,13 +62,13 @@ func resourceObstacle(t symlinktree.ReadonlyTree, r symlinktree.Resource, member
 
 // IsServiceStarting reports whether the primary starts the service. It may still be making the file systems then, so no
 // drill begins by its schedule.
-func IsServiceStarting(t symlinktree.ReadonlyTree, r symlinktree.Resource) bool {
+func IsServiceStarting(t symlinktree.Reader, r symlinktree.Resource) bool {
 	state, _ := service.StateOn(t, r, schema.Primary.Of(r).Get(t))
 	return service.Wanted(t, r).Exists() && state == schema.ServiceStarting
 }
 
 // memberObstacle returns a clause about a member that cannot run a drill.
-func memberObstacle(t symlinktree.ReadonlyTree, r symlinktree.Resource, m member.State) string {
+func memberObstacle(t symlinktree.Reader, r symlinktree.Resource, m member.State) string {
 	switch {
 	case IsProduction(t, r, m.Host):
 		return "it is the primary"
@@ -84,12 +84,12 @@ func memberObstacle(t symlinktree.ReadonlyTree, r symlinktree.Resource, m member
 }
 
 // IsProduction reports whether a member is the primary, or is about to become it.
-func IsProduction(t schema.Getter, r symlinktree.Resource, host string) bool {
+func IsProduction(t schema.Reader, r symlinktree.Resource, host string) bool {
 	return schema.Primary.Of(r).Is(t, host) || schema.IsPrimary.Of(r, host).Get(t)
 }
 
 // nodeObstacle names a resource that needs the disks and the space of a node more urgently than a drill does.
-func nodeObstacle(t symlinktree.ReadonlyTree, host string) string {
+func nodeObstacle(t symlinktree.Reader, host string) string {
 	for _, r := range symlinktree.Resources(t) {
 		isPromoted := schema.Primary.Of(r).Is(t, host) && !schema.IsPrimary.Of(r, host).Get(t)
 		switch {

@@ -37,7 +37,7 @@ func CheckSchedule(s schema.DrillSchedule) error {
 }
 
 // ScheduleOf returns the schedule of a resource; the zero value if it has none, or if its link is broken.
-func ScheduleOf(t schema.Getter, r symlinktree.Resource) schema.DrillSchedule {
+func ScheduleOf(t schema.Reader, r symlinktree.Resource) schema.DrillSchedule {
 	s := schema.Drills.Of(r).Get(t)
 	if s.Every == 0 || CheckSchedule(s) != nil {
 		return schema.DrillSchedule{}
@@ -60,13 +60,13 @@ type Plan struct {
 	Check   string
 	Stamp   symlinktree.Stamp // of the link with the schedule
 
-	tree  symlinktree.ReadonlyTree
+	tree  symlinktree.Reader
 	res   symlinktree.Resource
 	clock Clock
 }
 
 // Read returns the plan of a resource. scheduled is false if it has none.
-func Read(t symlinktree.ReadonlyTree, r symlinktree.Resource, clock Clock) (p Plan, scheduled bool) {
+func Read(t symlinktree.Reader, r symlinktree.Resource, clock Clock) (p Plan, scheduled bool) {
 	s := ScheduleOf(t, r)
 	if s.Every == 0 {
 		return Plan{}, false
@@ -139,7 +139,7 @@ func (p Plan) OwnDueIn(host string, chosen bool) (due time.Duration, hasTurn boo
 }
 
 // FailureOf returns why the last failover test of a member has failed, if that was a scheduled drill; otherwise "".
-func FailureOf(t schema.Getter, r symlinktree.Resource, host string) string {
+func FailureOf(t schema.Reader, r symlinktree.Resource, host string) string {
 	s := schema.Drilled.Of(r, host).Get(t)
 	if s.Ended != schema.Rehearsed.Of(r, host).Get(t).Time {
 		return ""
@@ -148,7 +148,7 @@ func FailureOf(t schema.Getter, r symlinktree.Resource, host string) string {
 }
 
 // OpenRequest returns the request for a drill that a member has not taken up yet; 0 if there is none.
-func OpenRequest(t schema.Getter, r symlinktree.Resource, host string) symlinktree.Stamp {
+func OpenRequest(t schema.Reader, r symlinktree.Resource, host string) symlinktree.Stamp {
 	request := schema.DrillRequest.Of(r, host).Get(t)
 	if request == schema.Drilled.Of(r, host).Get(t).Request {
 		return 0

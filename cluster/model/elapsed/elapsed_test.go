@@ -15,7 +15,7 @@ import (
 const day = 24 * time.Hour
 
 func testFile(t *testing.T) File {
-	return File{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "local-a", FileName), Now: time.Now}
+	return File{FS: vfs.OS, Path: filepath.Join(t.TempDir(), "local-a", fileName), Now: time.Now}
 }
 
 func position(seq int, host string, offset int64) logfile.Position {

@@ -14,8 +14,8 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// FileName is the name of the file in local-H: of the tree for Links, of a resource for its Log.
-const FileName = "ages"
+// fileName is the name of the file in local-H: of the tree for Links, of a resource for its Log.
+const fileName = "ages"
 
 // A file is a header, the spans, and the CRC-32C of both, in little endian. It is overwritten in place and never synced,
 // because an old or damaged file does no harm. Bytes after the checksum are ignored.

@@ -26,7 +26,7 @@ type Operation struct {
 }
 
 // Running returns the operations on a resource, by its links. The links of a host that has failed can be out of date.
-func Running(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []Operation) {
+func Running(t symlinktree.Reader, r symlinktree.Resource) (list []Operation) {
 	x := reader{t, r, schema.Primary.Of(r).Get(t), pool.AwaitedMembers(t, r)}
 	for _, find := range []func() []Operation{x.rewind, x.volumes, x.resizes, x.verify, x.moves, x.syncs, x.handover} {
 		list = append(list, find()...)
@@ -35,7 +35,7 @@ func Running(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []Operati
 }
 
 type reader struct {
-	t       symlinktree.ReadonlyTree
+	t       symlinktree.Reader
 	r       symlinktree.Resource
 	primary string // the designated one
 	members []string
@@ -149,7 +149,7 @@ func (x reader) moved(to schema.PlacedReplica) string {
 
 // MoveHint tells how an unfinished move to a replica can be finished or cancelled. It names the cancellation first if
 // the move would lose data.
-func MoveHint(t symlinktree.ReadonlyTree, r symlinktree.Resource, to schema.PlacedReplica) string {
+func MoveHint(t symlinktree.Reader, r symlinktree.Resource, to schema.PlacedReplica) string {
 	h, primary := history.Read(t, r), schema.Primary.Of(r).Get(t)
 	for _, m := range symlinktree.Members(t, r) {
 		if h.Relate(m, primary).Kind == history.Diverged {
@@ -183,10 +183,10 @@ func (x reader) copied(m string) string {
 
 // Check returns the conflict, if any, between an operation and those that run on a resource. It skips the running ones
 // that ignore accepts; ignore can be nil.
-func Check(t symlinktree.ReadonlyTree, r symlinktree.Resource, starts Kind, ignore func(Operation) bool) *Conflict {
+func Check(t symlinktree.Reader, r symlinktree.Resource, starts Kind, ignore func(Operation) bool) *Conflict {
 	running := Running(t, r)
 	if ignore != nil {
 		running = slices.DeleteFunc(running, ignore)
 	}
-	return Find(starts, running)
+	return find(starts, running)
 }

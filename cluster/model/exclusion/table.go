@@ -23,8 +23,8 @@ const (
 	Sync         Kind = "sync" // a full sync; invalidate starts one
 )
 
-// Kinds returns all kinds, in the order of the table.
-func Kinds() []Kind {
+// kinds returns all kinds, in the order of the table.
+func kinds() []Kind {
 	return []Kind{Handover, Resize, Rewind, Verify, Repair, Move, AddVolume, RemoveVolume, Sync}
 }
 
@@ -44,8 +44,8 @@ type Rule struct {
 	Reason  string // a clause that can follow the description of the running operation after "and"
 }
 
-// Decide returns the rule for an operation that starts while another one runs.
-func Decide(starts, runs Kind) Rule { return table[starts][runs] }
+// decide returns the rule for an operation that starts while another one runs.
+func decide(starts, runs Kind) Rule { return table[starts][runs] }
 
 // Rules that several pairs have.
 var (
@@ -114,10 +114,10 @@ type Conflict struct {
 
 func (c Conflict) Error() string { return c.Text + ", and " + c.Reason }
 
-// Find returns the first refusal for an operation that is to start, or else the first reason to wait; nil if it may start.
-func Find(starts Kind, running []Operation) (found *Conflict) {
+// find returns the first refusal for an operation that is to start, or else the first reason to wait; nil if it may start.
+func find(starts Kind, running []Operation) (found *Conflict) {
 	for _, op := range running {
-		switch rule := Decide(starts, op.Kind); {
+		switch rule := decide(starts, op.Kind); {
 		case rule.Verdict == Refuse:
 			return &Conflict{op, rule}
 		case rule.Verdict == Wait && found == nil:

@@ -15,14 +15,14 @@ var update = flag.Bool("update", false, "write the table into docs/reference/OPE
 // Each pair has a verdict and a reason, and the manual shows the verdicts.
 func TestTable(t *testing.T) {
 	text := "| starts |"
-	for _, runs := range Kinds() {
+	for _, runs := range kinds() {
 		text += fmt.Sprintf(" %s |", runs)
 	}
-	text += "\n|" + strings.Repeat("---|", len(Kinds())+1) + "\n"
-	for _, starts := range Kinds() {
+	text += "\n|" + strings.Repeat("---|", len(kinds())+1) + "\n"
+	for _, starts := range kinds() {
 		text += fmt.Sprintf("| %s |", starts)
-		for _, runs := range Kinds() {
-			rule := Decide(starts, runs)
+		for _, runs := range kinds() {
+			rule := decide(starts, runs)
 			if rule.Verdict == "" || rule.Reason == "" {
 				t.Errorf("%s during %s has no rule", starts, runs)
 			}
@@ -50,13 +50,13 @@ func TestTable(t *testing.T) {
 // A refusal goes before a wait, whichever operation is listed first.
 func TestFind(t *testing.T) {
 	running := []Operation{{Kind: Verify}, {Kind: AddVolume}, {Kind: Rewind, Text: "a rewind runs"}}
-	if c := Find(Handover, running[:1]); c != nil {
+	if c := find(Handover, running[:1]); c != nil {
 		t.Errorf("a handover during a verify: %v", c)
 	}
-	if c := Find(Handover, running[:2]); c == nil || c.Verdict != Wait {
+	if c := find(Handover, running[:2]); c == nil || c.Verdict != Wait {
 		t.Errorf("a handover during add-volume: %v, want to wait", c)
 	}
-	if c := Find(Handover, running); c == nil || c.Error() != "a rewind runs, and a handover would undo it" {
+	if c := find(Handover, running); c == nil || c.Error() != "a rewind runs, and a handover would undo it" {
 		t.Errorf("a handover during a rewind: %v, want a refusal", c)
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package reads the links of automatic failover, and has its constants, so that marsd, the commands and status
-// agree on the quorum, the standbys and the timeouts. docs/internals/design/auto-failover.md describes the protocol.
+// The code in auto*.go reads the links of automatic failover, and has its constants, so that marsd, the commands and
+// status agree on the quorum, the standbys and the timeouts. docs/internals/design/auto-failover.md describes the
+// protocol.
 
 // Limits and defaults of the settings.
 const (
@@ -37,7 +38,7 @@ const (
 )
 
 // Limits returns the limits that follow from the settings of a resource.
-func Limits(t schema.Getter, r symlinktree.Resource) schema.RoleLimits {
+func Limits(t schema.Reader, r symlinktree.Resource) schema.RoleLimits {
 	set := schema.AutoFailover.Of(r).Get(t)
 	l := schema.RoleLimits{After: max(MinAfter, cmp.Or(set.After, DefaultAfter))}
 	if mode := schema.SyncMode.Of(r).Get(t); mode.IsSynchronous() {
@@ -50,7 +51,7 @@ func Limits(t schema.Getter, r symlinktree.Resource) schema.RoleLimits {
 
 // ChosenMinCopies returns the value of min-copies that a resource keeps; 0 if the default applies. A resource that has
 // got both synchronous mode and automatic failover without a value, from a version up to 0.7, keeps 1.
-func ChosenMinCopies(t schema.Getter, r symlinktree.Resource) int {
+func ChosenMinCopies(t schema.Reader, r symlinktree.Resource) int {
 	set := schema.AutoFailover.Of(r).Get(t)
 	switch {
 	case set.MinCopiesIsDefault:
@@ -100,7 +101,7 @@ func AutomaticOf(r schema.RoleRecord) (last schema.Takeover, ok bool) {
 }
 
 // RoleRecord returns the newest role record that one of the members has published; zero if there is none.
-func RoleRecord(t schema.Getter, r symlinktree.Resource, members []string) (newest schema.RoleRecord) {
+func RoleRecord(t schema.Reader, r symlinktree.Resource, members []string) (newest schema.RoleRecord) {
 	group := schema.Voters.Get(t).ID
 	if group == 0 {
 		return newest
@@ -115,6 +116,6 @@ func RoleRecord(t schema.Getter, r symlinktree.Resource, members []string) (newe
 }
 
 // RecordApplies reports whether a member needs the role record to become primary.
-func RecordApplies(t schema.Getter, r symlinktree.Resource, members []string) bool {
+func RecordApplies(t schema.Reader, r symlinktree.Resource, members []string) bool {
 	return len(schema.Voters.Get(t).Nodes) > 0 && (schema.AutoFailover.Of(r).Get(t).Enabled() || RoleRecord(t, r, members).Active())
 }

@@ -7,7 +7,7 @@ import (
 
 // Deposed reports whether a member has to stop its services, even if the link primary names it. They use a stale
 // device, or a successor can run them.
-func Deposed(t schema.Getter, r symlinktree.Resource, node string) bool {
+func Deposed(t schema.Reader, r symlinktree.Resource, node string) bool {
 	record := schema.Role.Of(r, node).Get(t)
 	_, taken := AutomaticOf(record)
 	cutOff := schema.FailoverState.Of(r, node).Get(t).Fenced && !schema.DeviceOn.Of(r, node).Get(t)

@@ -19,7 +19,7 @@ const syncsPerPromotion = 20
 
 // PromotionDelay returns how long the slowest standby would wait for its disk after its claim. Only voters measure
 // that.
-func PromotionDelay(t schema.Getter, standbys []string) time.Duration {
+func PromotionDelay(t schema.Reader, standbys []string) time.Duration {
 	var slowest time.Duration
 	for _, node := range standbys {
 		slowest = max(slowest, VoterOf(t, node).Sync)
@@ -48,7 +48,7 @@ func (q Quorum) shortage() string {
 }
 
 // Without returns the prospect after the death of a node.
-func (q Quorum) Without(t schema.Getter, node string) Prospect {
+func (q Quorum) Without(t schema.Reader, node string) Prospect {
 	majority := len(q.Voters)/2 + 1
 	left := lists.Filter(q.Voters, func(v string) bool { return v != node && !slices.Contains(q.Missing, v) })
 	if len(left) < majority {

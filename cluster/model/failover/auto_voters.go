@@ -25,7 +25,7 @@ type VoterState struct {
 }
 
 // VoterOf returns what a node has published for the present group; zero if there is nothing.
-func VoterOf(t schema.Getter, node string) (s VoterState) {
+func VoterOf(t schema.Reader, node string) (s VoterState) {
 	if json.Unmarshal([]byte(schema.Voter.Of(node).Get(t)), &s) != nil || s.Group != schema.Voters.Get(t).ID {
 		return VoterState{}
 	}
@@ -42,7 +42,7 @@ type Quorum struct {
 }
 
 // QuorumOf judges the voters. The links of an unreachable node do not count.
-func QuorumOf(t schema.Getter, silent func(node string) bool) Quorum {
+func QuorumOf(t schema.Reader, silent func(node string) bool) Quorum {
 	wanted := slices.Sorted(slices.Values(schema.Voters.Get(t).Nodes))
 	newest := VoterState{Members: wanted}
 	for _, node := range wanted {
@@ -82,6 +82,6 @@ func MergeEndsVoters(a, b schema.VoterGroup) bool {
 }
 
 // IsVoter reports whether a node is named as a voter, or is not replaced yet.
-func IsVoter(t schema.Getter, node string) bool {
+func IsVoter(t schema.Reader, node string) bool {
 	return slices.Contains(schema.Voters.Get(t).Nodes, node) || slices.Contains(QuorumOf(t, func(string) bool { return false }).Voters, node)
 }

@@ -20,6 +20,11 @@ func (w written) Entry(path string) (e symlinktree.Entry, ok bool) {
 	return e, ok
 }
 
+func (w written) Get(path string) (string, bool) {
+	e, ok := w.Entry(path)
+	return e.Value, ok
+}
+
 func TestAccepted(t *testing.T) {
 	const (
 		on, off = "todo-b/connect=1", "todo-b/connect=0"

@@ -30,7 +30,7 @@ func (f Fenced) Message(r symlinktree.Resource, host string) message.Message {
 }
 
 // FenceOf returns the fence of a host that cannot write its tree. After the repair its other links count again.
-func FenceOf(t schema.Getter, r symlinktree.Resource, host string) Fenced {
+func FenceOf(t schema.Reader, r symlinktree.Resource, host string) Fenced {
 	if !CanFence(t, host) {
 		return Fenced{}
 	}
@@ -41,6 +41,6 @@ func FenceOf(t schema.Getter, r symlinktree.Resource, host string) Fenced {
 }
 
 // CanFence reports whether host cannot write its tree, and runs a release that fences its devices then.
-func CanFence(t schema.Getter, host string) bool {
+func CanFence(t schema.Reader, host string) bool {
 	return message.OfNode(host).Get(t, message.KeyTree).Reason.Arg(message.Fences) != ""
 }

@@ -12,10 +12,10 @@ import (
 const DrainLimit = 24 * time.Hour
 
 // Drained reports whether a node is drained. That lasts until its failback.
-func Drained(t schema.Getter, node string) bool { return schema.Drained.Of(node).Get(t) }
+func Drained(t schema.Reader, node string) bool { return schema.Drained.Of(node).Get(t) }
 
 // HomeOf returns the member from which a failover or a drain has taken the primary role; "" if no failback is due.
-func HomeOf(t schema.Getter, r symlinktree.Resource) string {
+func HomeOf(t schema.Reader, r symlinktree.Resource) string {
 	h, ok := schema.Home.Of(r).Lookup(t)
 	if !ok {
 		return ""

@@ -21,7 +21,7 @@ const LeaseDelay = "takes effect as soon as all members have confirmed it. If on
 
 // LeaseExpiry returns when the lease that primary has granted to member expires, by the clock of member. It is zero if
 // there is no lease.
-func LeaseExpiry(t schema.Getter, r symlinktree.Resource, primary, member string) time.Time {
+func LeaseExpiry(t schema.Reader, r symlinktree.Resource, primary, member string) time.Time {
 	requested := schema.FlushedAt.Of(r, primary).Get(t).Leases[member]
 	if requested == 0 {
 		return time.Time{}
@@ -31,7 +31,7 @@ func LeaseExpiry(t schema.Getter, r symlinktree.Resource, primary, member string
 
 // LeaseRecall returns when primary has asked the members to return their leases; 0 if it does not wait for that. It asks
 // by deleting its promise after a weaker mode was set.
-func LeaseRecall(t symlinktree.ReadonlyTree, r symlinktree.Resource, primary string) symlinktree.Stamp {
+func LeaseRecall(t symlinktree.Reader, r symlinktree.Resource, primary string) symlinktree.Stamp {
 	ordered := schema.SyncMode.Of(r).Read(t)
 	inForce := schema.SyncModeInForce.Of(r, primary).Get(t)
 	weakens := WaitsFor(inForce, 1) && !WaitsFor(ordered.V, inForce.Members)

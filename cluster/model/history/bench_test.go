@@ -9,7 +9,7 @@ import (
 )
 
 // manyLogs returns the links of a resource with 5 members, of which the last one is half of the logs behind.
-func manyLogs(b *testing.B, logs int) Tree {
+func manyLogs(b *testing.B, logs int) symlinktree.Reader {
 	tree, err := symlinktree.Open(b.TempDir(), symlinktree.Options{Node: "a"})
 	if err != nil {
 		b.Fatal(err)

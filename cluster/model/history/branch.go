@@ -11,7 +11,7 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package relates the recovery window of a member to the history in the tree: which recovery points belong to a
+// This file relates the recovery window of a member to the history in the tree: which recovery points belong to a
 // discarded branch, and up to which time the member is known to have every write. marsd and marsadm both use it, so
 // that they agree.
 

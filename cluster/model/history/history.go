@@ -11,17 +11,11 @@ import (
 	"mars/symlinktree"
 )
 
-// Tree is the part of the symlink tree that is read here: a snapshot of marsd or of marsadm.
-type Tree interface {
-	symlinktree.Reader
-	Entry(path string) (symlinktree.Entry, bool)
-}
-
 // History holds the lineage links, version links and replay links of one resource. It never changes after Read, but it caches results:
 // use it from one goroutine at a time.
 type History struct {
 	noSources []string      // backup nodes from which no member copies
-	tree      schema.Getter // nil: it was not read from a tree
+	tree      schema.Reader // nil: it was not read from a tree
 	r         symlinktree.Resource
 	links     links // with the names of uniqueName
 	rawLinks  links // as published
@@ -47,7 +41,7 @@ func newHistory(r symlinktree.Resource, versions links) *History {
 }
 
 // Read parses the links of a resource. A link that cannot be parsed counts as missing.
-func Read(t Tree, r symlinktree.Resource) *History {
+func Read(t symlinktree.Reader, r symlinktree.Resource) *History {
 	versions, lineages, runs, replays := readLinks(t, schema.ResourceDir.Of(r).Path)
 	h := newHistory(r, versions)
 	h.tree, h.lineages = t, lineages

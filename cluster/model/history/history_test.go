@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/model/history/historytest"
 	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
 )
 
 var (
@@ -101,7 +102,7 @@ func checkRelate(t *testing.T, seed uint64) {
 	}
 }
 
-func dump(t Tree) string {
+func dump(t symlinktree.Reader) string {
 	var b strings.Builder
 	for _, e := range t.List(historytest.Resource.Dir()) {
 		b.WriteString(e.Path + " -> " + e.Value + "\n")

@@ -22,7 +22,7 @@ type Needs struct {
 }
 
 // Has reports whether a member needs a log with that number. While Known is false, every log counts as needed.
-// After a failover, two logs can have that number; package neededlogs tells them apart.
+// After a failover, two logs can have that number; the code in neededlogs*.go tells them apart.
 func (n Needs) Has(seq int) bool {
 	return !n.Known || slices.ContainsFunc(n.List, func(m Need) bool { return m.From <= seq && seq <= m.To })
 }

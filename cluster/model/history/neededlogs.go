@@ -6,8 +6,8 @@ import (
 	"mars/logfile"
 )
 
-// This part of the package tells which logs the members still need, by number and writer. After a failover both branches use
-// the same numbers, so the ranges of Needs alone would let the lost branch keep the logs of the new primary.
+// This file tells which logs the members still need, by number and writer. After a failover both branches use the same
+// numbers, so the ranges of Needs alone would let the lost branch keep the logs of the new primary.
 
 // NeededLogs has the logs that one member needs.
 type NeededLogs struct {

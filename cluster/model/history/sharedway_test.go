@@ -7,16 +7,17 @@ import (
 	"mars/cluster/model/history/historytest"
 	"mars/internal/format/schema"
 	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
 )
 
 // headless is a tree in which no member is designated, and none ever was.
-type headless struct{ Tree }
+type headless struct{ symlinktree.Reader }
 
 func (t headless) Get(path string) (string, bool) {
 	if r := historytest.Resource; path == schema.Primary.Of(r).Path || path == schema.LastPrimary.Of(r).Path {
 		return "", false
 	}
-	return t.Tree.Get(path)
+	return t.Reader.Get(path)
 }
 
 // TestSharedWay: without a designated primary a replica replays what all members have that went on from its position,

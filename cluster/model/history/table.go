@@ -46,7 +46,7 @@ type part struct {
 
 // readLinks reads the version links, lineage links and replay links in dir. A link that cannot be parsed counts as
 // missing.
-func readLinks(t Tree, dir string) (versions, lineages links, runs []run, replays []replayLink) {
+func readLinks(t symlinktree.Reader, dir string) (versions, lineages links, runs []run, replays []replayLink) {
 	parts := []part{}
 	if s, ok := t.(*symlinktree.Snapshot); ok {
 		parts = symlinktree.Parsed(s, dir, parseLinks)

@@ -9,8 +9,9 @@ import (
 	"syscall"
 )
 
-// This part of the package carries the content of an incomplete resource from marsadm to the marsd of its node. So a restore needs no
-// device, and marsd gets neither the key nor the credentials. docs/internals/WIRE-PROTOCOL.md describes the frames.
+// The code in feed*.go carries the content of an incomplete resource from marsadm to the marsd of its node. So a
+// restore needs no device, and marsd gets neither the key nor the credentials. docs/internals/WIRE-PROTOCOL.md
+// describes the frames.
 //
 // # Guarantees
 //
@@ -21,8 +22,8 @@ import (
 //
 //   - A write has no answer. After an error the connection ends, and only the caller of Serve knows the cause.
 
-// MaxFeedData is the length of the longest read or write in one frame.
-const MaxFeedData = 1 << 20
+// maxFeedData is the length of the longest read or write in one frame.
+const maxFeedData = 1 << 20
 
 // ErrFeedBroken means that the other side has ended the connection.
 var ErrFeedBroken = errors.New("the connection between marsadm and marsd has ended")
@@ -61,14 +62,14 @@ func GreetsAsFeed(conn io.Reader, token string) bool {
 
 // ServeFeed carries out the requests that follow the greeting.
 func ServeFeed(conn io.ReadWriter, t FeedTarget) (err error) {
-	in, buf := bufio.NewReader(conn), make([]byte, MaxFeedData)
+	in, buf := bufio.NewReader(conn), make([]byte, maxFeedData)
 	receive := func(p []byte) bool { _, err := io.ReadFull(in, p); return err == nil }
 	for err == nil {
 		var f frame
 		if binary.Read(in, binary.BigEndian, &f) != nil || !receive(buf[:f.NameLen]) {
 			return ErrFeedBroken
 		}
-		switch volume, fits := string(buf[:f.NameLen]), f.Len >= 0 && f.Len <= MaxFeedData; {
+		switch volume, fits := string(buf[:f.NameLen]), f.Len >= 0 && f.Len <= maxFeedData; {
 		case f.Kind == kindEnd:
 			return nil
 		case f.Kind == kindProgress:

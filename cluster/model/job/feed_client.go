@@ -76,7 +76,7 @@ func (c *FeedClient) Volume(name string) FeedVolume { return FeedVolume{c, name}
 
 // ReadAt implements io.ReaderAt.
 func (v FeedVolume) ReadAt(p []byte, off int64) (n int, err error) {
-	for part := range slices.Chunk(p, MaxFeedData) {
+	for part := range slices.Chunk(p, maxFeedData) {
 		if err := v.c.exchange(part, header(kindRead, v.name, off+int64(n), int64(len(part)))); err != nil {
 			return n, err
 		}
@@ -87,7 +87,7 @@ func (v FeedVolume) ReadAt(p []byte, off int64) (n int, err error) {
 
 // WriteAt implements io.WriterAt.
 func (v FeedVolume) WriteAt(p []byte, off int64) (n int, err error) {
-	for part := range slices.Chunk(p, MaxFeedData) {
+	for part := range slices.Chunk(p, maxFeedData) {
 		if err := v.c.exchange(nil, header(kindWrite, v.name, off+int64(n), int64(len(part))), part); err != nil {
 			return n, err
 		}

@@ -39,10 +39,10 @@ func (memory) Progress(_, _ int64) error { return nil }
 
 func TestReadFollowsWrites(t *testing.T) {
 	near, far := net.Pipe()
-	want, served := bytes.Repeat([]byte("abc"), MaxFeedData), make(chan bool, 1)
+	want, served := bytes.Repeat([]byte("abc"), maxFeedData), make(chan bool, 1)
 	go func() {
 		defer far.Close()
-		served <- GreetsAsFeed(far, "T") && ServeFeed(far, make(memory, 4*MaxFeedData)) == nil
+		served <- GreetsAsFeed(far, "T") && ServeFeed(far, make(memory, 4*maxFeedData)) == nil
 	}()
 	c := NewFeedClient(near, "T", time.Hour)
 	v, got := c.Volume("wal"), make([]byte, len(want))
@@ -78,7 +78,7 @@ func TestCutStreamIsIncomplete(t *testing.T) {
 func FuzzServe(f *testing.F) {
 	f.Add(stream)
 	f.Add(header(kindRead, "wal", 0, -1))
-	f.Add(header(kindWrite, "wal", 0, MaxFeedData+1))
+	f.Add(header(kindWrite, "wal", 0, maxFeedData+1))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if serveBytes(b) == nil && !slices.Contains(b, kindEnd) {
 			t.Error("a stream without an end is complete")

@@ -1,5 +1,5 @@
 // Package job declares the work that a command leaves to the marsd of its node: the arguments, the result and the error
-// codes. control.RunJob asks for a job, and package jobrunner runs it.
+// codes. control.RunJob asks for a job, and package worker runs it.
 //
 // A new option is a field of the arguments with the tag omitempty. A marsd that lacks the field runs the job while the
 // option is unused, and else refuses it as Unsupported. Results can get fields at any time.

@@ -56,7 +56,7 @@ type Step struct {
 
 // Replacement returns the step by which a move removes the old replica. The new one has all volumes by then, and gets
 // the retention. It also gets the snapshots and the recovery window, unless their transfer is impossible or has failed.
-func Replacement(t symlinktree.ReadonlyTree, r symlinktree.Resource, by schema.PlacedReplica) Step {
+func Replacement(t symlinktree.Reader, r symlinktree.Resource, by schema.PlacedReplica) Step {
 	step := Step{[]string{by.Replaces}, Blocks}
 	if CheckTransfer(t, r, by) != nil || schema.TransferTo(t, r, by).Phase == schema.TransferFailed {
 		step.Destroys |= Snapshots | RecoveryWindow
@@ -65,7 +65,7 @@ func Replacement(t symlinktree.ReadonlyTree, r symlinktree.Resource, by schema.P
 }
 
 // CheckTransfer returns why a new replica cannot get the snapshots and the recovery window of the old one.
-func CheckTransfer(t symlinktree.ReadonlyTree, r symlinktree.Resource, to schema.PlacedReplica) error {
+func CheckTransfer(t symlinktree.Reader, r symlinktree.Resource, to schema.PlacedReplica) error {
 	if !trust.MaySupply(t, r, to.Replaces) {
 		return fmt.Errorf("%s is a backup node, and no member has it among its preferred sources", to.Replaces)
 	}
@@ -91,7 +91,7 @@ func (a Account) String() string {
 }
 
 // Of returns what would exist on no member of a resource after a step.
-func Of(t symlinktree.ReadonlyTree, r symlinktree.Resource, step Step, now time.Time) Account {
+func Of(t symlinktree.Reader, r symlinktree.Resource, step Step, now time.Time) Account {
 	x := counter{t: t, r: r, step: step, now: now}
 	for _, m := range symlinktree.Members(t, r) {
 		if slices.Contains(step.Hosts, m) {
@@ -121,7 +121,7 @@ func Of(t symlinktree.ReadonlyTree, r symlinktree.Resource, step Step, now time.
 
 // counter is one call of Of.
 type counter struct {
-	t          symlinktree.ReadonlyTree
+	t          symlinktree.Reader
 	r          symlinktree.Resource
 	step       Step
 	now        time.Time

@@ -12,8 +12,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package decides when marsd discards the writes that an old primary has lost in a failover, so that it can
-// become a secondary: after an automatic failover, or for a failback.
+// The code in rejoin*.go decides when marsd discards the writes that an old primary has lost in a failover, so that it
+// can become a secondary: after an automatic failover, or for a failback.
 
 // Fork is the branch on which a failover has left a member.
 type Fork struct {
@@ -26,7 +26,7 @@ type Fork struct {
 }
 
 // RejoinDue returns the fork that a member has to leave. It is false for each other split brain, and until the holder serves.
-func RejoinDue(t symlinktree.ReadonlyTree, r symlinktree.Resource, node string) (Fork, bool) {
+func RejoinDue(t symlinktree.Reader, r symlinktree.Resource, node string) (Fork, bool) {
 	record := recordOf(t, r)
 	serves := schema.IsPrimary.Of(r, record.Holder).Get(t) && schema.Primary.Of(r).Is(t, record.Holder)
 	if !serves || schema.IsPrimary.Of(r, node).Get(t) {
@@ -36,7 +36,7 @@ func RejoinDue(t symlinktree.ReadonlyTree, r symlinktree.Resource, node string) 
 }
 
 // RejoinExpected reports whether a member leaves its branch without a command, once it runs and has been demoted.
-func RejoinExpected(t symlinktree.ReadonlyTree, r symlinktree.Resource, node string) bool {
+func RejoinExpected(t symlinktree.Reader, r symlinktree.Resource, node string) bool {
 	record := recordOf(t, r)
 	if len(record.Takeovers) == 0 || schema.Rejoin.Of(r, node).Get(t).Problem != "" {
 		return false
@@ -49,7 +49,7 @@ func RejoinExpected(t symlinktree.ReadonlyTree, r symlinktree.Resource, node str
 
 // Deposed reports whether an automatic failover has taken the primary role from a member, and no command has moved it
 // since.
-func Deposed(t symlinktree.ReadonlyTree, r symlinktree.Resource, node string) bool {
+func Deposed(t symlinktree.Reader, r symlinktree.Resource, node string) bool {
 	record := recordOf(t, r)
 	for i, event := range slices.Backward(record.Takeovers) {
 		if event.From == node {
@@ -64,12 +64,12 @@ func onlyFailoversSince(record schema.RoleRecord, i int) bool {
 	return record.Term-record.Takeovers[i].Term == uint64(len(record.Takeovers)-1-i)
 }
 
-func recordOf(t symlinktree.ReadonlyTree, r symlinktree.Resource) schema.RoleRecord {
+func recordOf(t symlinktree.Reader, r symlinktree.Resource) schema.RoleRecord {
 	return failover.RoleRecord(t, r, trust.FullMembers(t, r))
 }
 
 // forkOf returns the branch on which a failover in the record has left a member.
-func forkOf(t symlinktree.ReadonlyTree, r symlinktree.Resource, record schema.RoleRecord, node string) (Fork, bool) {
+func forkOf(t symlinktree.Reader, r symlinktree.Resource, record schema.RoleRecord, node string) (Fork, bool) {
 	holder := record.Holder
 	otherTookOver := len(record.Takeovers) > 0 && holder != node && record.HeldBy(holder)
 	if !otherTookOver || member.Read(t, r, node).Copied() == 0 {

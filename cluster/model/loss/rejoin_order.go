@@ -21,7 +21,7 @@ func (f Fork) Bytes() (n int64) {
 
 // RejoinNeeded reports whether a member cannot follow the primary by replay: it is on another branch, or lacks writes that
 // are in no log.
-func RejoinNeeded(t symlinktree.ReadonlyTree, r symlinktree.Resource, node string) (Fork, bool) {
+func RejoinNeeded(t symlinktree.Reader, r symlinktree.Resource, node string) (Fork, bool) {
 	h, fork := history.Read(t, r), Fork{Holder: schema.DesignatedOrLast(t, r)}
 	rel := h.Relate(node, fork.Holder)
 	if rel.Kind != history.Diverged {
@@ -35,7 +35,7 @@ func RejoinNeeded(t symlinktree.ReadonlyTree, r symlinktree.Resource, node strin
 }
 
 // RejoinOrdered returns the fork that a running failback asks a member to leave. age returns the time since a stamp.
-func RejoinOrdered(t symlinktree.ReadonlyTree, r symlinktree.Resource, node string, age func(symlinktree.Stamp) time.Duration) (Fork, bool) {
+func RejoinOrdered(t symlinktree.Reader, r symlinktree.Resource, node string, age func(symlinktree.Stamp) time.Duration) (Fork, bool) {
 	order := schema.RejoinOrder.Of(r, node).Read(t)
 	if order.State != schema.Present || age(order.Stamp) >= RejoinOrderLife || schema.RejoinRefused.Of(r, node).Get(t).ID == order.V.ID {
 		return Fork{}, false

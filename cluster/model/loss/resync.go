@@ -18,7 +18,7 @@ type Resync struct {
 
 // Content returns which of the present data the resync would overwrite for good. dropsWrites tells that the replica
 // has writes that no other member has, and that nobody saves.
-func (x Resync) Content(t symlinktree.ReadonlyTree, dropsWrites bool, now time.Time) Account {
+func (x Resync) Content(t symlinktree.Reader, dropsWrites bool, now time.Time) Account {
 	lost := Of(t, x.Res, Step{[]string{x.Host}, RightBlocks | TiedBlocks | OutnumberedBlocks}, now)
 	if dropsWrites {
 		lost = append(lost, Item{Writes, fmt.Sprintf("writes that only %s has", x.Host)})
@@ -34,7 +34,7 @@ type PreResync struct {
 }
 
 // Past returns which earlier states of the replica would not outlast the resync.
-func (x Resync) Past(t symlinktree.ReadonlyTree, p PreResync, now time.Time) (lost Account) {
+func (x Resync) Past(t symlinktree.Reader, p PreResync, now time.Time) (lost Account) {
 	own := schema.ReplicaLayout.Of(x.Res, x.Host).Get(t)
 	next := schema.Layout.Of(x.Res).Get(t)
 

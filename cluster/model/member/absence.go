@@ -11,8 +11,8 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package reads the links about members that catch up by a resync of the changed blocks instead of the logs.
-// docs/internals/design/absence.md describes the feature.
+// The code in absence*.go reads the links about members that catch up by a resync of the changed blocks instead of the
+// logs. docs/internals/design/absence.md describes the feature.
 
 const (
 	// FarBehind is the backlog, in bytes of log, from which a resync of the changed blocks is worth considering.
@@ -23,12 +23,12 @@ const (
 )
 
 // ResyncsByItself reports whether marsd resyncs a replica that cannot follow the log any more.
-func ResyncsByItself(t schema.Getter, r symlinktree.Resource) bool {
+func ResyncsByItself(t schema.Reader, r symlinktree.Resource) bool {
 	return schema.AutoResync.Of(r).Get(t) || pool.GracePeriod(t, r) > 0
 }
 
 // ReturnsByItself reports whether marsd on a member would begin that resync without a command.
-func ReturnsByItself(t schema.Getter, r symlinktree.Resource, member string) bool {
+func ReturnsByItself(t schema.Reader, r symlinktree.Resource, member string) bool {
 	if trust.IsBackup(t, member) || StaysBehind(t, r, member) {
 		return false
 	}
@@ -39,23 +39,23 @@ func ReturnsByItself(t schema.Getter, r symlinktree.Resource, member string) boo
 }
 
 // StaysBehind reports whether a member keeps earlier data on purpose: it is protected or delayed.
-func StaysBehind(t schema.Getter, r symlinktree.Resource, member string) bool {
+func StaysBehind(t schema.Reader, r symlinktree.Resource, member string) bool {
 	return schema.Protected.Of(r, member).Get(t) || schema.ReplayDelay.Of(r, member).Get(t) > 0
 }
 
 // SparesSnapshot reports whether the resync of a member pauses rather than drop its pre-resync snapshot for lack of space.
-func SparesSnapshot(t schema.Getter, r symlinktree.Resource, member string) bool {
+func SparesSnapshot(t schema.Reader, r symlinktree.Resource, member string) bool {
 	return schema.SpareKeptState.Of(r, member).Get(t) != 0
 }
 
 // SyncPauses reports whether the resync of a member waits for space for its pre-resync snapshot.
-func SyncPauses(t schema.Getter, r symlinktree.Resource, member string) bool {
+func SyncPauses(t schema.Reader, r symlinktree.Resource, member string) bool {
 	return message.Of(r, member).Get(t, message.KeyPreResyncSnapshot).Text != ""
 }
 
 // Unfetched returns the parts of the logs of the primary that a member has yet to fetch, newest first. It returns none
 // for a member outside of that history.
-func Unfetched(t history.Tree, r symlinktree.Resource, h *history.History, member, primary string) (list []history.Stretch) {
+func Unfetched(t symlinktree.Reader, r symlinktree.Resource, h *history.History, member, primary string) (list []history.Stretch) {
 	newest := h.Newest(primary)
 	parts, _ := h.Since(primary, newest.Log, schema.Replay.Of(r, member).Get(t).Start())
 	for _, part := range parts {
@@ -79,7 +79,7 @@ type WaysBack struct{ Log, Sync int64 }
 func (w WaysBack) SyncIsShorter() bool { return w.Log >= FarBehind && w.Log >= minGain*w.Sync }
 
 // WaysBackOf returns the ways of a member that is behind the designated primary; zero if that has not measured its changes.
-func WaysBackOf(t history.Tree, r symlinktree.Resource, member string) (w WaysBack) {
+func WaysBackOf(t symlinktree.Reader, r symlinktree.Resource, member string) (w WaysBack) {
 	primary := schema.Primary.Of(r).Get(t)
 	changed, measured := schema.Trailing.Of(r, primary).Get(t).Changed[member]
 	if !measured {
@@ -103,19 +103,19 @@ func WaysBackOf(t history.Tree, r symlinktree.Resource, member string) (w WaysBa
 
 // CanSkipLog reports whether a resync of the changed blocks can replace the log that a member lacks. That requires that
 // no logs are kept for the member or that the resync is shorter, and that no scrub has cast doubt on its disk.
-func CanSkipLog(t history.Tree, r symlinktree.Resource, host string) bool {
+func CanSkipLog(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	if !schema.GivenUp(t, r, host) && !WaysBackOf(t, r, host).SyncIsShorter() {
 		return false
 	}
 	defect := Read(t, r, host).Verdict().Defect
 	// Bad blocks are repaired without a resync, and a comparison of the whole disk would keep the member from supplying
 	// those that the others have lost meanwhile.
-	return defect.Kind == "" || BadBlocksExplain(BadBlocksOf(t, r, host).First, defect)
+	return defect.Kind == "" || badBlocksExplain(BadBlocksOf(t, r, host).First, defect)
 }
 
 // MostChanged returns an upper bound of the bytes that the resync of an outdated member overwrites: what the primary
 // has measured, or else the size of the resource. It is positive.
-func MostChanged(t schema.Getter, r symlinktree.Resource, member string) int64 {
+func MostChanged(t schema.Reader, r symlinktree.Resource, member string) int64 {
 	primary := schema.Primary.Of(r).Get(t)
 	changed, measured := schema.Trailing.Of(r, primary).Get(t).Changed[member]
 	if !measured {

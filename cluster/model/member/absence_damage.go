@@ -8,7 +8,7 @@ import (
 )
 
 // DamagedLog returns the log in which the replay of a member has stopped at a record that each source has sent damaged.
-func DamagedLog(t schema.Getter, r symlinktree.Resource, member string) (log logfile.Name, found bool) {
+func DamagedLog(t schema.Reader, r symlinktree.Resource, member string) (log logfile.Name, found bool) {
 	reason := message.Of(r, member).Get(t, message.KeyRefetch).Reason
 	if reason.Code != message.NoSource {
 		return log, false

@@ -9,11 +9,11 @@ import (
 	"mars/symlinktree"
 )
 
-// This part of the package reads from the links which bad blocks each copy of a resource has, so that commands and reports
-// can tell whether another member can still supply them.
+// This file reads from the links which bad blocks each copy of a resource has, so that commands and reports can tell
+// whether another member can still supply them.
 
 // BadBlocksOf returns what host has published.
-func BadBlocksOf(t schema.Getter, r symlinktree.Resource, host string) schema.LostRanges {
+func BadBlocksOf(t schema.Reader, r symlinktree.Resource, host string) schema.LostRanges {
 	published, ok := schema.Lost.Of(r, host).Lookup(t)
 	if !ok {
 		return schema.LostRanges{}
@@ -23,7 +23,7 @@ func BadBlocksOf(t schema.Getter, r symlinktree.Resource, host string) schema.Lo
 }
 
 // BadBlocksOnlyOn returns the ranges that all of others have lost, and that host can still have.
-func BadBlocksOnlyOn(t schema.Getter, r symlinktree.Resource, host string, others []string) extent.Ranges {
+func BadBlocksOnlyOn(t schema.Reader, r symlinktree.Resource, host string, others []string) extent.Ranges {
 	if len(others) == 0 {
 		return nil
 	}
@@ -34,8 +34,8 @@ func BadBlocksOnlyOn(t schema.Getter, r symlinktree.Resource, host string, other
 	return ranges.Subtract(BadBlocksOf(t, r, host).First)
 }
 
-// BadBlocksExplain reports whether some bad blocks explain a defect that a scrub has found.
-func BadBlocksExplain(ranges extent.Ranges, defect schema.Defect) bool {
+// badBlocksExplain reports whether some bad blocks explain a defect that a scrub has found.
+func badBlocksExplain(ranges extent.Ranges, defect schema.Defect) bool {
 	for _, span := range defect.Spans {
 		if !ranges.Overlaps(span) {
 			return false
@@ -46,14 +46,14 @@ func BadBlocksExplain(ranges extent.Ranges, defect schema.Defect) bool {
 
 // BeyondRepair reports whether a scrub has found only sectors on host that the primary has lost, too. A repair has no
 // source for them.
-func BeyondRepair(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) bool {
+func BeyondRepair(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	primary := schema.DesignatedOrLast(t, r)
 	common := BadBlocksOf(t, r, host).First.Intersect(BadBlocksOf(t, r, primary).First)
-	return BadBlocksExplain(common, Read(t, r, host).OwnVerdict().Defect)
+	return badBlocksExplain(common, Read(t, r, host).OwnVerdict().Defect)
 }
 
 // InheritedBadBlocks returns the ranges that the members of an incomplete clone have to record as lost, if there are any.
-func InheritedBadBlocks(t schema.Getter, r symlinktree.Resource) (schema.LossOrder, bool) {
+func InheritedBadBlocks(t schema.Reader, r symlinktree.Resource) (schema.LossOrder, bool) {
 	order, ordered := schema.InheritedLoss.Of(r).Lookup(t)
 	if !ordered {
 		return order, false

@@ -27,7 +27,7 @@ type Progress struct {
 	Position, SyncPos schema.Value[symlinktree.Replay]
 }
 
-func readProgress(t symlinktree.ReadonlyLinks, r symlinktree.Resource, host string) Progress {
+func readProgress(t schema.Reader, r symlinktree.Resource, host string) Progress {
 	return Progress{
 		Copied:   schema.SyncStatus.Of(r, host).Get(t),
 		Size:     diskstate.ReadSizes(t, r, host).Replica,

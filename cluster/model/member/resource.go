@@ -18,7 +18,7 @@ type Observer interface {
 // Resource reads the members of one resource. Their states share the history and the results of the last scrub, which
 // are expensive to derive.
 type Resource struct {
-	tree     symlinktree.ReadonlyTree
+	tree     symlinktree.Reader
 	name     symlinktree.Resource
 	observer Observer // nil: each node counts as reachable and working
 	primary  *string  // nil: that of the links
@@ -28,12 +28,12 @@ type Resource struct {
 }
 
 // In returns the members of a resource, as the links describe them.
-func In(t symlinktree.ReadonlyTree, r symlinktree.Resource) *Resource {
+func In(t symlinktree.Reader, r symlinktree.Resource) *Resource {
 	return &Resource{tree: t, name: r}
 }
 
 // Read returns the state of a single member.
-func Read(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) State {
+func Read(t symlinktree.Reader, r symlinktree.Resource, host string) State {
 	return In(t, r).State(host)
 }
 

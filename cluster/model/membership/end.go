@@ -28,7 +28,7 @@ const (
 )
 
 // Ends returns the unfinished deletion and leaves of a resource, the deletion first.
-func Ends(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []End) {
+func Ends(t symlinktree.Reader, r symlinktree.Resource) (list []End) {
 	if schema.Deleting.Of(r).Exists(t) {
 		list = append(list, Deletion(t, r))
 	}
@@ -39,7 +39,7 @@ func Ends(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []End) {
 }
 
 // Deletion returns the unfinished deletion of a resource. It is Obsolete if there is none.
-func Deletion(t symlinktree.ReadonlyTree, r symlinktree.Resource) End {
+func Deletion(t symlinktree.Reader, r symlinktree.Resource) End {
 	end, ok := readEnd(t, schema.Deleting.Of(r))
 	switch deleted := schema.Deleted.Of(r).Read(t); {
 	case !ok, schema.ResourceID.Of(r).Get(t) > end.ID:
@@ -58,7 +58,7 @@ func Deletion(t symlinktree.ReadonlyTree, r symlinktree.Resource) End {
 }
 
 // Leave returns the unfinished leave-resource of host. It is Obsolete if there is none.
-func Leave(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) End {
+func Leave(t symlinktree.Reader, r symlinktree.Resource, host string) End {
 	end, ok := readEnd(t, schema.Leaving.Of(r, host))
 	end.Host = host
 	switch disk := schema.Disk.Of(r, host).Read(t); {
@@ -73,18 +73,18 @@ func Leave(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) End 
 	return end
 }
 
-func readEnd(t symlinktree.ReadonlyTree, link *schema.Link[schema.Ending]) (end End, ok bool) {
+func readEnd(t symlinktree.Reader, link *schema.Link[schema.Ending]) (end End, ok bool) {
 	end.Link, _ = t.Entry(link.Path)
 	end.Ending, ok = link.Lookup(t)
 	return end, ok
 }
 
-func setAfter(t symlinktree.ReadonlyTree, path string, stamp symlinktree.Stamp) bool {
+func setAfter(t symlinktree.Reader, path string, stamp symlinktree.Stamp) bool {
 	e, _ := t.Entry(path)
 	return e.Stamp > stamp && !e.IsDeleted()
 }
 
-func attachedAfter(t symlinktree.ReadonlyTree, r symlinktree.Resource, stamp symlinktree.Stamp, hosts ...string) bool {
+func attachedAfter(t symlinktree.Reader, r symlinktree.Resource, stamp symlinktree.Stamp, hosts ...string) bool {
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		attach := schema.Attach.Of(r, host).Read(t)
 		return attach.V && attach.Stamp > stamp
@@ -92,14 +92,14 @@ func attachedAfter(t symlinktree.ReadonlyTree, r symlinktree.Resource, stamp sym
 }
 
 // Unfinished reports whether a command that begins or ends the membership of host has not finished.
-func Unfinished(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) bool {
+func Unfinished(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	_, begins := Beginning(t, r, host)
 	return begins || Leave(t, r, host).State != Obsolete
 }
 
 // HasRemains reports whether a deleted resource still has shared links, which nodes without contact have written before
 // the deletion. A successor is in the same directory, with its ID or with the placement of a later log.
-func HasRemains(t symlinktree.ReadonlyTree, r symlinktree.Resource) bool {
+func HasRemains(t symlinktree.Reader, r symlinktree.Resource) bool {
 	deleted := schema.Deleted.Of(r).Read(t)
 	if deleted.V <= schema.DeletedWithoutID || schema.Deleting.Of(r).Exists(t) {
 		return false

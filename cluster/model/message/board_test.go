@@ -29,6 +29,11 @@ type links map[string]string
 
 func (l links) Get(path string) (string, bool) { v, ok := l[path]; return v, ok }
 
+func (l links) Entry(path string) (symlinktree.Entry, bool) {
+	text, ok := l.Get(path)
+	return symlinktree.Entry{Path: path, Value: text}, ok
+}
+
 func TestBoardWritesOnlyChanges(t *testing.T) {
 	b := newBoard(t)
 	long := strings.Repeat("ü\n", 2000)

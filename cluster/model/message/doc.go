@@ -11,7 +11,7 @@
 // the codes and their arguments.
 //
 //	needed-connection-with-P  WrongSecret, TimedOut, OtherAddress, OtherNode, Refused, Other; each with Cause
-//	err-tree                  NoInodes, TreeFull, TreeFails, TreeHangs, TreeSlow (package treefault)
+//	err-tree                  NoInodes, TreeFull, TreeFails, TreeHangs, TreeSlow (the code in treefault*.go)
 //	err-fenced                Fenced (package failover)
 //	wrn-old-secret            OldSecret (oldsecret.go)
 //	err-broken-link           BrokenLinks

@@ -125,13 +125,13 @@ func KeyOf(link string) (key string, isReason, ok bool) {
 }
 
 // Read reads the link with the text of a message. It is Empty after the message was cleared.
-func (s Source) Read(t schema.Getter, key string) schema.Value[symlinktree.Message] {
+func (s Source) Read(t schema.Reader, key string) schema.Value[symlinktree.Message] {
 	link := s.text(key)
 	return link.Parse(link.Text(t))
 }
 
 // Get returns a message; the zero value if there is none, or if its link is broken.
-func (s Source) Get(t schema.Getter, key string) Published {
+func (s Source) Get(t schema.Reader, key string) Published {
 	link := s.text(key)
 	m, ok := link.Lookup(t)
 	if !ok {

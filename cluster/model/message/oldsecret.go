@@ -22,7 +22,7 @@ func OldSecretMessage(file string, err error) Message {
 
 // ReadOldSecret returns the file from which host cannot remove the old secret, and why; empty if it has not published
 // that.
-func ReadOldSecret(t schema.Getter, host string) (file, cause string) {
+func ReadOldSecret(t schema.Reader, host string) (file, cause string) {
 	r := OfNode(host).Get(t, KeyOldSecret).Reason
 	return r.Arg(Path), r.Arg(Cause)
 }

@@ -9,8 +9,8 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// This part of the package describes why a node cannot write its tree, and what repairs that. marsd writes the description;
-// reports and commands of all nodes read it.
+// This file describes why a node cannot write its tree, and what repairs that. marsd writes the description; reports
+// and commands of all nodes read it.
 
 // These errors stand for the result of a call to the file system of the tree that has not returned.
 var (

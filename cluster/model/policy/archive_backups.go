@@ -11,7 +11,7 @@ import (
 	"mars/internal/format/value"
 )
 
-// This part of the package reads and encodes the last backups of a member, one for each backup target.
+// This file reads and encodes the last backups of a member, one for each backup target.
 
 // TargetAway is the problem of a backup whose target cannot be listed.
 const TargetAway = "the target is missing, unreadable or another one"
@@ -33,7 +33,7 @@ type record struct {
 }
 
 // Backups returns the backups that a member has published, the newest one first.
-func Backups(t schema.Getter, res value.Resource, host string) []Backup {
+func Backups(t schema.Reader, res value.Resource, host string) []Backup {
 	var r record
 	if text, ok := t.Get(schema.BackedUp.Of(res, host).Path); !ok || json.Unmarshal([]byte(text), &r) != nil {
 		return nil
@@ -42,7 +42,7 @@ func Backups(t schema.Getter, res value.Resource, host string) []Backup {
 }
 
 // BackupIn returns the one in a target; the zero one if there is none.
-func BackupIn(t schema.Getter, res value.Resource, host, target string) Backup {
+func BackupIn(t schema.Reader, res value.Resource, host, target string) Backup {
 	for _, b := range Backups(t, res, host) {
 		if b.Target == target {
 			return b

@@ -14,7 +14,7 @@ import (
 )
 
 // Wanted returns the policies of a resource. One that is not valid counts as none.
-func Wanted(t schema.Getter, r symlinktree.Resource) (s Settings) {
+func Wanted(t schema.Reader, r symlinktree.Resource) (s Settings) {
 	if p := schema.WantedRetention.Of(r).Get(t); p.Keep > 0 {
 		s.Retention = p
 	}
@@ -25,13 +25,13 @@ func Wanted(t schema.Getter, r symlinktree.Resource) (s Settings) {
 }
 
 // Concerns reports whether a resource has a policy, or one of some members has a setting from one.
-func Concerns(t schema.Getter, r symlinktree.Resource, members ...string) bool {
+func Concerns(t schema.Reader, r symlinktree.Resource, members ...string) bool {
 	return schema.WantedRetention.Of(r).Exists(t) || schema.WantedArchive.Of(r).Exists(t) ||
 		slices.ContainsFunc(members, func(m string) bool { return schema.Wishes.Of(r, m).Exists(t) })
 }
 
 // Read returns what the tree tells about a resource.
-func Read(t symlinktree.ReadonlyTree, r symlinktree.Resource, silence func(host string) time.Duration) Resource {
+func Read(t symlinktree.Reader, r symlinktree.Resource, silence func(host string) time.Duration) Resource {
 	res := Resource{Name: string(r), Wanted: Wanted(t, r)}
 	hosts, placed := symlinktree.Members(t, r), schema.Placed.Of(r).Get(t)
 	for _, x := range placed.Replicas { // else the primary of a new resource would always be chosen
@@ -72,7 +72,7 @@ func Read(t symlinktree.ReadonlyTree, r symlinktree.Resource, silence func(host 
 
 // ArchiveOf returns the setting of an archive. One that was typed with an address gets the first of the names that a
 // node has for that address.
-func ArchiveOf(t symlinktree.ReadonlyTree, a schema.ArchiveState, names ...string) schema.ArchiveWish {
+func ArchiveOf(t symlinktree.Reader, a schema.ArchiveState, names ...string) schema.ArchiveWish {
 	if a.Keep <= 0 {
 		return schema.ArchiveWish{}
 	}
@@ -85,7 +85,7 @@ func ArchiveOf(t symlinktree.ReadonlyTree, a schema.ArchiveState, names ...strin
 }
 
 // Addresses returns the addresses that the nodes have for the name of a target.
-func Addresses(t symlinktree.ReadonlyTree, name string) (list []string) {
+func Addresses(t symlinktree.Reader, name string) (list []string) {
 	for _, h := range symlinktree.Hosts(t) {
 		if target, ok := schema.Target.Of(h, name).Lookup(t); ok && !slices.Contains(list, target.Address) {
 			list = append(list, target.Address)
@@ -98,7 +98,7 @@ func Addresses(t symlinktree.ReadonlyTree, name string) (list []string) {
 var ErrLockedDirectory = refusal.Usage("--lock needs a bucket with object lock; a directory has no such protection")
 
 // CheckTarget refuses a policy that no node of the cluster can meet.
-func CheckTarget(t symlinktree.ReadonlyTree, w schema.ArchiveWish) error {
+func CheckTarget(t symlinktree.Reader, w schema.ArchiveWish) error {
 	switch addresses := Addresses(t, w.Target); {
 	case w.Keep == 0:
 	case addresses == nil:
@@ -118,7 +118,7 @@ func Ended(k Kind, r symlinktree.Resource) *schema.Link[schema.EndedSetting] {
 }
 
 // Continues reports whether one of some members has a setting instead of an ended one.
-func Continues(t schema.Getter, r symlinktree.Resource, k Kind, ended schema.EndedSetting, members ...string) bool {
+func Continues(t schema.Reader, r symlinktree.Resource, k Kind, ended schema.EndedSetting, members ...string) bool {
 	return slices.ContainsFunc(members, func(m string) bool {
 		a := schema.Archived.Of(r, m).Get(t)
 		retains := k == Retention && schema.Retained.Of(r, m).Exists(t)

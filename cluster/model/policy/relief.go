@@ -33,7 +33,7 @@ func (r Resource) firstWriters(m Member) []Member {
 }
 
 // Relief returns the facts about the second archive of a member.
-func (r Resource) Relief(t symlinktree.ReadonlyTree, m Member) Relief {
+func (r Resource) Relief(t symlinktree.Reader, m Member) Relief {
 	first := r.firstWriters(m)
 	if !r.Relieves(m) || len(first) == 0 {
 		return Relief{}
@@ -53,7 +53,7 @@ func (r Resource) Relief(t symlinktree.ReadonlyTree, m Member) Relief {
 
 // reservedBefore adds up the reservations in a target that precede the one of a member. All nodes use one order: the
 // archives with a recovery point, those that have begun, and the others, each by the name of the resource.
-func reservedBefore(t symlinktree.ReadonlyTree, res symlinktree.Resource, host, target string) (bytes int64) {
+func reservedBefore(t symlinktree.Reader, res symlinktree.Resource, host, target string) (bytes int64) {
 	stageOf := func(r symlinktree.Resource, member string) int {
 		switch a := schema.Archived.Of(r, member).Get(t); {
 		case a.From != 0:

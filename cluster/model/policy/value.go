@@ -19,8 +19,8 @@ var Queue = schema.RetentionPolicy{Keep: time.Hour}
 // DefaultInterval is the time between two uploads of new writes.
 const DefaultInterval = 10 * time.Second
 
-// MaxUploads is how many uploads an archive can keep: half of store.MaxObjects.
-const MaxUploads = 2 << 20
+// maxUploads is how many uploads an archive can keep: half of store.MaxObjects.
+const maxUploads = 2 << 20
 
 // CheckRetention returns a usage error for a retention outside of the limits.
 func CheckRetention(p schema.RetentionPolicy) error {
@@ -48,8 +48,8 @@ func CheckSpans(keep time.Duration, daily int, lock, interval time.Duration) err
 		return refusal.Usage("--lock takes from one hour to ten years, as in 30d")
 	case interval < time.Second || interval > Queue.Keep/4:
 		return refusal.Usage("--interval takes from 1s to 15m")
-	case keep/interval > MaxUploads:
-		return refusal.Usage("that can be more than %d objects: give a longer --interval, or use --daily", MaxUploads)
+	case keep/interval > maxUploads:
+		return refusal.Usage("that can be more than %d objects: give a longer --interval, or use --daily", maxUploads)
 	}
 	return nil
 }

@@ -158,7 +158,7 @@ func (m matching) add(host string, tried map[string]bool) bool {
 
 // FurtherReplica returns the request for one more replica of a resource, beside copies with these labels. It marks the
 // offers of the nodes that have a replica.
-func FurtherReplica(t symlinktree.ReadonlyTree, r symlinktree.Resource, offers []Offer, taken []string) Request {
+func FurtherReplica(t symlinktree.Reader, r symlinktree.Resource, offers []Offer, taken []string) Request {
 	policy := PolicyOf(t, r)
 	q := Request{Data: DataOf(t, r), Names: []string{string(r)}, Copies: 1, Pool: policy.Pool, Spread: policy.Spread, Taken: taken}
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {

@@ -37,7 +37,7 @@ type Copy struct {
 func (x Copy) Away() bool { return x.State == Silent || x.State == Failed || x.State == Left }
 
 // GracePeriod returns the time after which marsd replaces a copy; 0 if it replaces none.
-func GracePeriod(t schema.Getter, r symlinktree.Resource) time.Duration {
+func GracePeriod(t schema.Reader, r symlinktree.Resource) time.Duration {
 	return time.Duration(max(0, schema.WantedCopies.Of(r).Get(t).ReplaceAfter)) * time.Second
 }
 
@@ -89,7 +89,7 @@ func (c Census) Spare(host string) bool {
 
 // HearsHalf reports whether at least half of the members of the cluster are reachable. An evacuated node that is
 // unreachable is out of service, and does not count.
-func HearsHalf(t symlinktree.ReadonlyTree, silent func(host string) bool) bool {
+func HearsHalf(t symlinktree.Reader, silent func(host string) bool) bool {
 	hosts := slices.DeleteFunc(slices.Clone(symlinktree.Hosts(t)), func(h string) bool {
 		return trust.StandingOf(t, h) != trust.Member || (schema.Evacuated.Of(h).Get(t) && silent(h))
 	})

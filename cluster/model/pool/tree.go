@@ -20,7 +20,7 @@ type Offer struct {
 func (o Offer) Room() int64 { return max(0, o.Backing-o.Reserve-o.Arriving) }
 
 // Offers returns the pools of the members of the cluster, sorted by host and name.
-func Offers(t symlinktree.ReadonlyTree) (list []Offer) {
+func Offers(t symlinktree.Reader) (list []Offer) {
 	for _, host := range symlinktree.Hosts(t) {
 		list = append(list, OffersOf(t, host)...)
 	}
@@ -28,7 +28,7 @@ func Offers(t symlinktree.ReadonlyTree) (list []Offer) {
 }
 
 // OffersOf returns the pools of one host.
-func OffersOf(t symlinktree.ReadonlyTree, host string) (list []Offer) {
+func OffersOf(t symlinktree.Reader, host string) (list []Offer) {
 	for at := range schema.Pool.Row.In(t.List(schema.HostStatusDir.Of(host).Path)) {
 		if o, ok := OfferOf(t, host, at.Key); ok {
 			list = append(list, o)
@@ -38,7 +38,7 @@ func OffersOf(t symlinktree.ReadonlyTree, host string) (list []Offer) {
 }
 
 // SiteOf returns the label site of the pools of a host; "" if they have none.
-func SiteOf(t symlinktree.ReadonlyTree, host string) string {
+func SiteOf(t symlinktree.Reader, host string) string {
 	for _, o := range OffersOf(t, host) {
 		if site := o.Labels["site"]; site != "" {
 			return site
@@ -48,33 +48,33 @@ func SiteOf(t symlinktree.ReadonlyTree, host string) string {
 }
 
 // OfferOf returns one pool. Pools of backup nodes do not count, nor those that another release has published.
-func OfferOf(t symlinktree.ReadonlyTree, host, name string) (Offer, bool) {
+func OfferOf(t symlinktree.Reader, host, name string) (Offer, bool) {
 	state, ok := schema.Pool.Of(host, name).Lookup(t)
 	ok = ok && schema.Buildtag.Of(host).Is(t, state.Build) && trust.StandingOf(t, host) == trust.Member
 	return Offer{host, name, state, schema.Evacuated.Of(host).Get(t), schema.Drained.Of(host).Get(t)}, ok
 }
 
 // Joined reports whether the host of a replica is a member with the disk of that replica.
-func Joined(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) bool {
+func Joined(t schema.Reader, r symlinktree.Resource, replica schema.PlacedReplica) bool {
 	name, ok := NameOf(schema.Disk.Of(r, replica.Host).Get(t))
 	return ok && name == Name{Res: r, ID: replica.ID}
 }
 
 // IsMember reports whether host is a member with a replica in a pool.
-func IsMember(t schema.Getter, r symlinktree.Resource, host string) bool {
+func IsMember(t schema.Reader, r symlinktree.Resource, host string) bool {
 	replica, placed := schema.Placed.Of(r).Get(t).On(host)
 	return placed && Joined(t, r, replica)
 }
 
 // WasUsed reports whether the disks of a replica may have data. Left alone does not tell: an older marsadm does not
 // set it, and of two simultaneous changes of the placement one is lost.
-func WasUsed(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) bool {
+func WasUsed(t schema.Reader, r symlinktree.Resource, replica schema.PlacedReplica) bool {
 	report, _ := Report(t, r, replica)
 	return replica.Left || report.Used
 }
 
 // Replicas returns the replicas whose hosts have joined, or still have to.
-func Replicas(t schema.Getter, r symlinktree.Resource) []schema.PlacedReplica {
+func Replicas(t schema.Reader, r symlinktree.Resource) []schema.PlacedReplica {
 	return slices.DeleteFunc(schema.Placed.Of(r).Get(t).Replicas, func(replica schema.PlacedReplica) bool {
 		return !Joined(t, r, replica) && (WasUsed(t, r, replica) || schema.Disk.Of(r, replica.Host).Exists(t))
 	})
@@ -93,7 +93,7 @@ func AllReplicas(t symlinktree.Reader, r symlinktree.Resource) []schema.PlacedRe
 }
 
 // Report returns what the host of a replica has reported about it.
-func Report(t schema.Getter, r symlinktree.Resource, replica schema.PlacedReplica) (schema.DiskReport, bool) {
+func Report(t schema.Reader, r symlinktree.Resource, replica schema.PlacedReplica) (schema.DiskReport, bool) {
 	if report := schema.PoolReport.Of(r, replica.Host).Get(t); report.ID == replica.ID {
 		return report, true
 	}
@@ -107,7 +107,7 @@ type Release struct {
 }
 
 // Releases returns the pending requests to delete disks of a resource.
-func Releases(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []Release) {
+func Releases(t symlinktree.Reader, r symlinktree.Resource) (list []Release) {
 	for at := range schema.Release.Row.In(t.List(schema.ResourceDefaultsDir.Of(r).Path)) {
 		list = append(list, Release{at.Key, schema.Release.Of(r, at.Key).Get(t)})
 	}
@@ -115,13 +115,13 @@ func Releases(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []Releas
 }
 
 // NewVolume returns the request for the disks of a volume that the resource does not have yet.
-func NewVolume(t schema.Getter, r symlinktree.Resource) (schema.OrderedDisk, bool) {
+func NewVolume(t schema.Reader, r symlinktree.Resource) (schema.OrderedDisk, bool) {
 	order := schema.DiskOrder.Of(r).Get(t)
 	return order, order.Start > 0 && order.Start == schema.Size.Of(r).Get(t)
 }
 
 // PolicyOf returns the desired state for the copies of a resource. It has no copies if none were asked for.
-func PolicyOf(t schema.Getter, r symlinktree.Resource) schema.CopyPolicy {
+func PolicyOf(t schema.Reader, r symlinktree.Resource) schema.CopyPolicy {
 	if policy, ok := schema.WantedCopies.Of(r).Lookup(t); ok {
 		return policy
 	}
@@ -141,7 +141,7 @@ func PolicyOf(t schema.Getter, r symlinktree.Resource) schema.CopyPolicy {
 }
 
 // DataOf returns how many bytes a new replica of a resource is known to need; 0 if no member has a sparse pool disk.
-func DataOf(t symlinktree.ReadonlyTree, r symlinktree.Resource) (bytes int64) {
+func DataOf(t symlinktree.Reader, r symlinktree.Resource) (bytes int64) {
 	for _, replica := range Replicas(t, r) {
 		bytes = max(bytes, schema.Allocated.Of(r, replica.Host).Get(t))
 	}
@@ -149,7 +149,7 @@ func DataOf(t symlinktree.ReadonlyTree, r symlinktree.Resource) (bytes int64) {
 }
 
 // Removal returns the new replica of an unfinished move, and what the move removes. ok is false before that stage.
-func Removal(t schema.Getter, r symlinktree.Resource) (to schema.PlacedReplica, end schema.MoveRemoval, ok bool) {
+func Removal(t schema.Reader, r symlinktree.Resource) (to schema.PlacedReplica, end schema.MoveRemoval, ok bool) {
 	end = schema.MoveEnd.Of(r).Get(t)
 	for _, x := range schema.Placed.Of(r).Get(t).Replicas {
 		if x.ID == end.Move && x.Replaces != "" && (end.Host == x.Host || end.Host == x.Replaces) {

@@ -30,7 +30,7 @@ func (o Attachment) NeedsLineTo(host string) bool {
 
 // Attachments returns the remote attachments of a resource, the oldest first. Only those of full members of the cluster
 // count.
-func Attachments(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []Attachment) {
+func Attachments(t symlinktree.Reader, r symlinktree.Resource) (list []Attachment) {
 	for at := range schema.OpenOrder.Row.In(t.List(r.Dir())) {
 		if o, ok := AttachmentOn(t, r, at.Host); ok {
 			list = append(list, o)
@@ -41,7 +41,7 @@ func Attachments(t symlinktree.ReadonlyTree, r symlinktree.Resource) (list []Att
 }
 
 // AttachmentOn returns the remote attachment on a node.
-func AttachmentOn(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) (o Attachment, ok bool) {
+func AttachmentOn(t symlinktree.Reader, r symlinktree.Resource, host string) (o Attachment, ok bool) {
 	order := schema.OpenOrder.Of(r, host).Get(t)
 	if order.ID == 0 || trust.StandingOf(t, host) != trust.Member {
 		return o, false
@@ -54,7 +54,7 @@ func AttachmentOn(t symlinktree.ReadonlyTree, r symlinktree.Resource, host strin
 }
 
 // Writer returns the attachment that may write, as the designated primary has published it.
-func Writer(t symlinktree.ReadonlyTree, r symlinktree.Resource) (o Attachment, ok bool) {
+func Writer(t symlinktree.Reader, r symlinktree.Resource) (o Attachment, ok bool) {
 	id := Serving(t, r).Writer
 	for _, o := range Attachments(t, r) {
 		if o.ID == id {
@@ -65,7 +65,7 @@ func Writer(t symlinktree.ReadonlyTree, r symlinktree.Resource) (o Attachment, o
 }
 
 // Serving returns what the designated primary has published about remote attachments.
-func Serving(t schema.Getter, r symlinktree.Resource) (state schema.ServingState) {
+func Serving(t schema.Reader, r symlinktree.Resource) (state schema.ServingState) {
 	if primary, ok := schema.Primary.Of(r).Lookup(t); ok {
 		state = schema.Serving.Of(r, primary).Get(t)
 	}
@@ -87,12 +87,12 @@ func HandedBy(t *symlinktree.Snapshot, r symlinktree.Resource, host string) stri
 }
 
 // IsDisklessClient reports whether a node has a remote attachment, or still has the device of a revoked one.
-func IsDisklessClient(t schema.Getter, r symlinktree.Resource, host string) bool {
+func IsDisklessClient(t schema.Reader, r symlinktree.Resource, host string) bool {
 	return schema.OpenOrder.Of(r, host).Exists(t) || schema.Opened.Of(r, host).Exists(t)
 }
 
 // MayHaveDevice reports whether a node is a member or a diskless client.
-func MayHaveDevice(t schema.Getter, r symlinktree.Resource, host string) bool {
+func MayHaveDevice(t schema.Reader, r symlinktree.Resource, host string) bool {
 	return schema.Disk.Of(r, host).Exists(t) || IsDisklessClient(t, r, host)
 }
 
@@ -107,7 +107,7 @@ func IsDeviceLink(path string) bool {
 }
 
 // HasUser reports whether the device of a primary is in use, on that node or through a remote attachment.
-func HasUser(t symlinktree.ReadonlyTree, r symlinktree.Resource, primary string) bool {
+func HasUser(t symlinktree.Reader, r symlinktree.Resource, primary string) bool {
 	inUse := func(o Attachment) bool { return o.State.OpenCount > 0 && !o.State.Stale }
 	return schema.OpenCount.Of(r, primary).Get(t) > 0 || slices.ContainsFunc(Attachments(t, r), inUse)
 }

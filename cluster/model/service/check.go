@@ -29,8 +29,8 @@ type Check struct {
 	Timeout time.Duration // of a run
 }
 
-// ParseCheck refuses a health check that no command would have stored.
-func ParseCheck(given schema.HealthCheck) (schema.HealthCheck, error) {
+// parseCheck refuses a health check that no command would have stored.
+func parseCheck(given schema.HealthCheck) (schema.HealthCheck, error) {
 	if _, err := conf.ParseCheckName(given.Name); err != nil {
 		return schema.HealthCheck{}, err
 	}
@@ -43,12 +43,12 @@ func ParseCheck(given schema.HealthCheck) (schema.HealthCheck, error) {
 }
 
 // checkOf takes a broken link for none, because a fault of the test must not keep the application from starting.
-func checkOf(t schema.Getter, r symlinktree.Resource) schema.HealthCheck {
+func checkOf(t schema.Reader, r symlinktree.Resource) schema.HealthCheck {
 	link := schema.ServiceCheck.Of(r)
 	if !link.Exists(t) {
 		return schema.HealthCheck{}
 	}
-	check, _ := ParseCheck(link.Get(t))
+	check, _ := parseCheck(link.Get(t))
 	return check
 }
 
@@ -66,7 +66,7 @@ func (w Spec) CheckInForce() Check {
 
 // WhyUnchecked returns why a member would run the service without its health check; "" if it would run the check, or
 // has not looked for it yet. Such a member stays a standby, because an unchecked application is better than none.
-func WhyUnchecked(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) string {
+func WhyUnchecked(t symlinktree.Reader, r symlinktree.Resource, host string) string {
 	name := Wanted(t, r).CheckInForce().Name
 	if name == "" {
 		return ""
@@ -78,7 +78,7 @@ func WhyUnchecked(t symlinktree.ReadonlyTree, r symlinktree.Resource, host strin
 }
 
 // HasLookedForCheck reports whether WhyUnchecked has the final answer for a member.
-func HasLookedForCheck(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) bool {
+func HasLookedForCheck(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	report := schema.Service.Of(r, host).Get(t)
 	return report.Check == Wanted(t, r).CheckInForce().Name
 }

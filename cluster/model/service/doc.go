@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-//   - Each value of a Spec has passed the checks of package servicespec, whichever node has written its link.
+//   - Each value of a Spec has passed the checks of package conf, whichever node has written its link.
 //   - A service with a link that fails these checks has an obstacle on each node, so no unit starts without its mount.
 //   - FormatDue holds for one replica at most, and never again after SpendFormat.
 //

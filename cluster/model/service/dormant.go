@@ -12,7 +12,7 @@ import (
 // IsDormant reports whether no member allows any part of the service. The primary role then moves as if there were no
 // keys. Members without a report do not count, and a report about former keys does. So neither a new member nor an
 // unreachable one changes the result.
-func IsDormant(t symlinktree.ReadonlyTree, r symlinktree.Resource) bool {
+func IsDormant(t symlinktree.Reader, r symlinktree.Resource) bool {
 	for _, m := range symlinktree.Members(t, r) {
 		if report := schema.Service.Of(r, m).Get(t); report.AllowsNone {
 			return !IsAllowedElsewhere(t, r, m)
@@ -22,7 +22,7 @@ func IsDormant(t symlinktree.ReadonlyTree, r symlinktree.Resource) bool {
 }
 
 // IsAllowedElsewhere reports whether another member than host allows or runs a part of the service.
-func IsAllowedElsewhere(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) bool {
+func IsAllowedElsewhere(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return slices.ContainsFunc(symlinktree.Members(t, r), func(m string) bool {
 		report, reports := schema.Service.Of(r, m).Lookup(t)
 		return m != host && reports && !report.AllowsNone

@@ -24,17 +24,17 @@ func VolumePaths(r symlinktree.Resource, name string) []string {
 }
 
 // FormatDue reports whether a host has to make the file system of a volume now.
-func FormatDue(t symlinktree.ReadonlyTree, r symlinktree.Resource, host, name string) bool {
-	if !HasFormatOrder(t, r, host, name) || !schema.Primary.Of(r).Is(t, host) {
+func FormatDue(t symlinktree.Reader, r symlinktree.Resource, host, name string) bool {
+	if !hasFormatOrder(t, r, host, name) || !schema.Primary.Of(r).Is(t, host) {
 		return false
 	}
 	w := Wanted(t, r)
 	return w.Volume(name).Filesystem != "" && w.Hold.Reason != schema.HoldArchive && w.Broken == ""
 }
 
-// HasFormatOrder reports whether a volume was created for a file system that a host has not begun to make, and whether
+// hasFormatOrder reports whether a volume was created for a file system that a host has not begun to make, and whether
 // that host still has all writes to the volume.
-func HasFormatOrder(t symlinktree.ReadonlyTree, r symlinktree.Resource, host, name string) bool {
+func hasFormatOrder(t symlinktree.Reader, r symlinktree.Resource, host, name string) bool {
 	order, ordered := FormatLink(r, name).Lookup(t)
 	if !ordered {
 		return false

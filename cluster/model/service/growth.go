@@ -12,7 +12,7 @@ const largestBlock = 4096
 
 // GrownTo returns the value for schema.ServiceReport.GrownTo. grown has the size in bytes that each file system has
 // reached, by volume. A volume that it lacks has nothing to grow, and counts with its present size.
-func GrownTo(t schema.Getter, r symlinktree.Resource, volumes []Volume, grown map[string]int64) (sum int64) {
+func GrownTo(t schema.Reader, r symlinktree.Resource, volumes []Volume, grown map[string]int64) (sum int64) {
 	layout := schema.Layout.Of(r).Get(t)
 	for _, v := range volumes {
 		if v.Filesystem == "" {
@@ -29,7 +29,7 @@ func GrownTo(t schema.Getter, r symlinktree.Resource, volumes []Volume, grown ma
 
 // AwaitsGrowth reports whether the primary has yet to report that each file system has the present size of its volume.
 // It is false for a release before 0.8, which never reports that.
-func AwaitsGrowth(t schema.Getter, r symlinktree.Resource, primary string) bool {
+func AwaitsGrowth(t schema.Reader, r symlinktree.Resource, primary string) bool {
 	if !buildtag.AllHave(t, buildtag.Level08, primary) {
 		return false
 	}

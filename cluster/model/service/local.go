@@ -25,12 +25,12 @@ type Local struct {
 }
 
 // For returns the service of a resource for a host.
-func For(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) Local {
+func For(t symlinktree.Reader, r symlinktree.Resource, host string) Local {
 	return Wanted(t, r).On(t, host)
 }
 
 // On returns the parts of the service that no hold keeps back, with the virtual IP for the site of a host.
-func (w Spec) On(t symlinktree.ReadonlyTree, host string) Local {
+func (w Spec) On(t symlinktree.Reader, host string) Local {
 	switch w.Hold.Reason {
 	case schema.HoldArchive:
 		return Local{Held: w.Units}

@@ -49,7 +49,7 @@ func MountLink(r symlinktree.Resource, name string) *schema.Link[schema.Mount] {
 }
 
 // Wanted returns the keys that are in force. Templates replace keys that only describe volumes.
-func Wanted(t schema.Getter, r symlinktree.Resource) Spec {
+func Wanted(t schema.Reader, r symlinktree.Resource) Spec {
 	w := Declared(t, r)
 	if w.HasOnlyVolumes() && schema.StartUnit.Of(r).Get(t) != "" {
 		return Spec{}
@@ -58,7 +58,7 @@ func Wanted(t schema.Getter, r symlinktree.Resource) Spec {
 }
 
 // Declared reads the keys of a resource.
-func Declared(t schema.Getter, r symlinktree.Resource) Spec {
+func Declared(t schema.Reader, r symlinktree.Resource) Spec {
 	var w Spec
 	for _, name := range volumeNames(t, r) {
 		v := Volume{Name: name}
@@ -77,7 +77,7 @@ func Declared(t schema.Getter, r symlinktree.Resource) Spec {
 }
 
 // volumeNames includes the first volume of a resource that is only ordered.
-func volumeNames(t schema.Getter, r symlinktree.Resource) []string {
+func volumeNames(t schema.Reader, r symlinktree.Resource) []string {
 	names := []string{volume.First}
 	for _, v := range schema.Layout.Of(r).Get(t).Volumes() {
 		if v.Name != volume.First {
@@ -88,7 +88,7 @@ func volumeNames(t schema.Getter, r symlinktree.Resource) []string {
 }
 
 // read returns the checked value of a link. If the check fails, it returns the zero value and sets broken.
-func read[S, T any](t schema.Getter, link *schema.Link[S], parse func(S) (T, error), broken *string) (none T) {
+func read[S, T any](t schema.Reader, link *schema.Link[S], parse func(S) (T, error), broken *string) (none T) {
 	if !link.Exists(t) {
 		return none
 	}
@@ -101,7 +101,7 @@ func read[S, T any](t schema.Getter, link *schema.Link[S], parse func(S) (T, err
 }
 
 // holdOf takes a link that cannot be read for the strictest hold.
-func holdOf(t schema.Getter, r symlinktree.Resource) schema.ServiceHold {
+func holdOf(t schema.Reader, r symlinktree.Resource) schema.ServiceHold {
 	link := schema.ServiceHeld.Of(r)
 	hold := link.Get(t)
 	if link.Exists(t) && hold.Reason != schema.HoldRestored {

@@ -2,7 +2,7 @@ package setting
 
 import "mars/internal/format/schema"
 
-// Evidence names the facts that tell whether the value of a setting holds. Package finding has a judge for each.
+// Evidence names the facts that tell whether the value of a setting holds. Package status has a judge for each.
 type Evidence int
 
 // The kinds of evidence.

@@ -15,7 +15,7 @@ import (
 func emptyCells(name string, v reflect.Value) (names []string) {
 	switch {
 	case name == ".Syntax.Min": // a command can need no word
-	case name == ".Evidence": // package finding demands it for each key of the file
+	case name == ".Evidence": // package status demands it for each key of the file
 	case v.IsZero(), v.Kind() == reflect.Slice && v.Len() == 0:
 		return []string{name}
 	case v.Kind() == reflect.Struct:

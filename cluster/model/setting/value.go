@@ -30,7 +30,7 @@ func List(values []Value) string {
 func (v Value) IsDefault() bool { return v.Words == v.Row.Default || v.Stored == v.Row.Default }
 
 // Describe returns the value of a link; false if the link is no setting, or only repeats a local one.
-func Describe(t schema.Getter, e symlinktree.Entry) (Value, bool) {
+func Describe(t schema.Reader, e symlinktree.Entry) (Value, bool) {
 	at := schema.Find(e.Path)
 	row, link := find(at.Row)
 	if row == nil || repeatsLocal(t, at) {
@@ -50,7 +50,7 @@ func Describe(t schema.Getter, e symlinktree.Entry) (Value, bool) {
 }
 
 // ClusterValues returns the settings of the cluster and of its nodes.
-func ClusterValues(t symlinktree.ReadonlyTree) []Value {
+func ClusterValues(t symlinktree.Reader) []Value {
 	dirs := []string{schema.DefaultsDir.Path, schema.OrdersDir.Path, schema.UserspaceDir.Path}
 	for _, host := range symlinktree.Hosts(t) {
 		dirs = append(dirs, schema.HostDefaultsDir.Of(host).Path, schema.HostStatusDir.Of(host).Path)
@@ -59,7 +59,7 @@ func ClusterValues(t symlinktree.ReadonlyTree) []Value {
 }
 
 // ResourceValues returns the settings of a resource and of its replicas.
-func ResourceValues(t symlinktree.ReadonlyTree, r symlinktree.Resource) []Value {
+func ResourceValues(t symlinktree.Reader, r symlinktree.Resource) []Value {
 	dirs := []string{r.Dir()}
 	for _, sub := range t.Dirs(r.Dir()) {
 		dirs = append(dirs, path.Join(r.Dir(), sub))
@@ -68,7 +68,7 @@ func ResourceValues(t symlinktree.ReadonlyTree, r symlinktree.Resource) []Value 
 }
 
 // ValuesIn returns the settings in some directories, by host and command.
-func ValuesIn(t symlinktree.ReadonlyTree, dirs ...string) (list []Value) {
+func ValuesIn(t symlinktree.Reader, dirs ...string) (list []Value) {
 	for _, dir := range dirs {
 		for _, e := range t.List(dir) {
 			if v, ok := Describe(t, e); ok {

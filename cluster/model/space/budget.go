@@ -6,7 +6,7 @@ import (
 	"mars/internal/format/wording"
 )
 
-// This part of the package divides the file system of the logs between its users on one node.
+// The code in budget*.go divides the file system of the logs between its users on one node.
 //
 // Snapshots and recovery windows can take what is free, because they give it back when logs need it. The pre-resync
 // snapshot of a resync gives nothing back, so it is limited in advance.

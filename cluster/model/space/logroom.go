@@ -2,8 +2,8 @@ package space
 
 import "mars/internal/format/schema"
 
-// This part of the package tells how much room the members of a resource have for logs, and which size of a log follows from
-// that. Logs are deleted as a whole, so each one has to be a small part of the smallest room.
+// This file tells how much room the members of a resource have for logs, and which size of a log follows from that.
+// Logs are deleted as a whole, so each one has to be a small part of the smallest room.
 
 // LogRoom describes the file system of the logs on one node. Amounts are in bytes.
 type LogRoom struct {
@@ -60,7 +60,7 @@ func steady(published, measured int64) int64 {
 }
 
 // LogRoomOf returns the room that a host has published.
-func LogRoomOf(t schema.Getter, host string) (room schema.Room, known bool) {
+func LogRoomOf(t schema.Reader, host string) (room schema.Room, known bool) {
 	room = schema.LogRoom.Of(host).Get(t)
 	return room, room.Total > 0
 }

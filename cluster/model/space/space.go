@@ -22,8 +22,8 @@ type Amount struct {
 	Percent float64 // of the file system; if Bytes is set, too, the smaller of both counts
 }
 
-// ParseAmount parses a size (input.Size), PERCENT% or SIZE:PERCENT%.
-func ParseAmount(s string) (a Amount, err error) {
+// parseAmount parses a size (input.Size), PERCENT% or SIZE:PERCENT%.
+func parseAmount(s string) (a Amount, err error) {
 	bytes, percent, both := strings.Cut(s, ":")
 	if !both && strings.HasSuffix(s, "%") {
 		bytes, percent = "", s
@@ -63,7 +63,7 @@ func ParseReserves(s string) (r Reserves, err error) {
 		return r, fmt.Errorf("%q has %d amounts, want %d: for the levels warn, purge, fetch, emergency", s, len(parts), len(r))
 	}
 	for i, p := range parts {
-		if r[i], err = ParseAmount(strings.TrimSpace(p)); err != nil {
+		if r[i], err = parseAmount(strings.TrimSpace(p)); err != nil {
 			return r, err
 		}
 	}

@@ -26,7 +26,7 @@ const (
 )
 
 // StandingOf returns the standing of a host.
-func StandingOf(t symlinktree.ReadonlyTree, host string) Standing {
+func StandingOf(t symlinktree.Reader, host string) Standing {
 	switch address := schema.Address.Of(host).Read(t); {
 	case address.Deleted || schema.Key.Of(host).Read(t).V.Revoked:
 		return Removed
@@ -39,7 +39,7 @@ func StandingOf(t symlinktree.ReadonlyTree, host string) Standing {
 }
 
 // IsBackup reports whether a host was admitted as a backup node. It stays one after it has left.
-func IsBackup(t schema.Getter, host string) bool { return schema.Backup.Of(host).Exists(t) }
+func IsBackup(t schema.Reader, host string) bool { return schema.Backup.Of(host).Exists(t) }
 
 // FullMembers returns the members of a resource that can be primary.
 func FullMembers(t symlinktree.Reader, r symlinktree.Resource) []string {
@@ -48,7 +48,7 @@ func FullMembers(t symlinktree.Reader, r symlinktree.Resource) []string {
 
 // Unpinned returns the members that have no key, or run a release that does not sign its links. While there is one,
 // links need no signature, because such a node passes the links of others on without it.
-func Unpinned(t symlinktree.ReadonlyTree) []string {
+func Unpinned(t symlinktree.Reader) []string {
 	return slices.DeleteFunc(symlinktree.Hosts(t), func(h string) bool {
 		key := schema.Key.Of(h).Get(t)
 		return key.Revoked || IsBackup(t, h) || (key.Key != "" && !buildtag.IsOlder(t, h))
@@ -64,17 +64,17 @@ func Author(e symlinktree.Entry, at schema.Place) string {
 }
 
 // CanSign reports whether a host is a node of the cluster with a key, so that its links can be checked.
-func CanSign(t schema.Getter, host string) bool {
+func CanSign(t schema.Reader, host string) bool {
 	return schema.Address.Of(host).Exists(t) && schema.Key.Of(host).Exists(t)
 }
 
 // MayRead reports whether a host gets logs and data of a resource.
-func MayRead(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) bool {
+func MayRead(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	return schema.Disk.Of(r, host).Exists(t) && MayJoin(t, r, host)
 }
 
 // MayJoin reports whether a host has the right to hold a replica of a resource.
-func MayJoin(t symlinktree.ReadonlyTree, r symlinktree.Resource, host string) bool {
+func MayJoin(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	s := StandingOf(t, host)
 	return s == Member || (s == Backup && wasGiven(t, r, host))
 }
@@ -87,12 +87,12 @@ func MaySupply(t symlinktree.Reader, r symlinktree.Resource, host string) bool {
 	})
 }
 
-func wasGiven(t schema.Getter, r symlinktree.Resource, host string) bool {
+func wasGiven(t schema.Reader, r symlinktree.Resource, host string) bool {
 	return slices.Contains(schema.Backup.Of(host).Get(t), string(r))
 }
 
 // MaySend reports whether other nodes take an entry from a host with that standing.
-func MaySend(t symlinktree.ReadonlyTree, host string, s Standing, e symlinktree.Entry, at schema.Place) bool {
+func MaySend(t symlinktree.Reader, host string, s Standing, e symlinktree.Entry, at schema.Place) bool {
 	switch {
 	case s == Member:
 		return true
@@ -108,7 +108,7 @@ func MaySend(t symlinktree.ReadonlyTree, host string, s Standing, e symlinktree.
 const seqSlack = 100
 
 // backupMayWrite reports whether a backup node may write an entry whose path names that node.
-func backupMayWrite(t symlinktree.ReadonlyTree, e symlinktree.Entry, at schema.Place) bool {
+func backupMayWrite(t symlinktree.Reader, e symlinktree.Entry, at schema.Place) bool {
 	switch at.Row {
 	case schema.Backup.Row, schema.Log.Row, schema.Lineage.Row:
 		return false
@@ -150,13 +150,13 @@ func RevokedMaySee(node, peer string, e symlinktree.Entry, at schema.Place) bool
 
 // KeepsDeleted reports whether node protects its replica of a resource that another node has deleted. Only the tree of
 // node shows that.
-func KeepsDeleted(t schema.Getter, r symlinktree.Resource, node string) bool {
+func KeepsDeleted(t schema.Reader, r symlinktree.Resource, node string) bool {
 	return setting.Protection.InForce(t, r, node) && schema.LastCopy.Of(r, node).Get(t)
 }
 
 // KeepsRemoved reports whether node protects its replica although another node has ended its membership, so that no member
 // sends it data. Only the tree of node shows that. A new membership has a new stamp.
-func KeepsRemoved(t symlinktree.ReadonlyLinks, r symlinktree.Resource, node string) bool {
+func KeepsRemoved(t schema.Reader, r symlinktree.Resource, node string) bool {
 	removed, ok := schema.Removed.Of(r, node).Lookup(t)
 	return ok && removed == schema.Disk.Of(r, node).Read(t).Stamp && setting.Protection.InForce(t, r, node)
 }

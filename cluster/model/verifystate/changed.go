@@ -9,7 +9,7 @@ import (
 
 // Changed returns where a member has found that its copy contradicts the scrub checksums. It is zero if a repair has
 // corrected or accepted that since.
-func Changed(t schema.Getter, r symlinktree.Resource, member string) schema.Defect {
+func Changed(t schema.Reader, r symlinktree.Resource, member string) schema.Defect {
 	change := schema.ContentChanged.Of(r, member).Get(t)
 	agreement := schema.VerifyAgreed.Of(r).Get(t)
 	if agreement.Mark >= change.Found && slices.Contains(agreement.Settled, member) {

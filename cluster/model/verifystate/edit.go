@@ -20,14 +20,8 @@ const (
 	EditFound
 )
 
-// Stamped is a tree or a snapshot of one that also has the stamps of its links.
-type Stamped interface {
-	Links
-	schema.Reader
-}
-
 // EditOf returns what is known about an edit of the disk of a member.
-func EditOf(t Stamped, r symlinktree.Resource, member string) Edit {
+func EditOf(t symlinktree.Reader, r symlinktree.Resource, member string) Edit {
 	sign := signOf(t, r, member)
 	if sign == 0 {
 		return NoEdit
@@ -37,7 +31,7 @@ func EditOf(t Stamped, r symlinktree.Resource, member string) Edit {
 }
 
 // signOf returns when a member has seen a sign of an edit; 0 if it has not, or fake-sync has accepted the disk since.
-func signOf(t Stamped, r symlinktree.Resource, member string) schema.VerifyToken {
+func signOf(t symlinktree.Reader, r symlinktree.Resource, member string) schema.VerifyToken {
 	sign := schema.EditSign.Of(r, member).Get(t)
 	if sign == 0 {
 		return 0
@@ -63,13 +57,13 @@ func judgeEdit(sign schema.VerifyToken, v schema.VerifyVerdict, copies int) Edit
 
 // BlocksRepair reports whether the verdict that a scrub is about to publish shows an edit. A repair that names no side
 // would undo all or a part of it.
-func BlocksRepair(t Stamped, r symlinktree.Resource, member string, v schema.VerifyVerdict) bool {
+func BlocksRepair(t symlinktree.Reader, r symlinktree.Resource, member string, v schema.VerifyVerdict) bool {
 	sign := signOf(t, r, member)
 	return sign != 0 && v.Outcome == schema.CopyDifferent && v.Equal <= sign && HasWrongContent(v)
 }
 
 // WithEdit returns the members for which EditOf returns e.
-func WithEdit(t Stamped, r symlinktree.Resource, e Edit) (members []string) {
+func WithEdit(t symlinktree.Reader, r symlinktree.Resource, e Edit) (members []string) {
 	for _, m := range symlinktree.Members(t, r) {
 		if EditOf(t, r, m) == e {
 			members = append(members, m)
@@ -81,7 +75,7 @@ func WithEdit(t Stamped, r symlinktree.Resource, e Edit) (members []string) {
 // ClosingEdit returns where the disk of a secondary was edited, if a majority or a scrub checksum proves that it differs
 // from what the log defines. Such a disk stays closed until a resync. A tie proves nothing. A primary stays open,
 // because its clients have built on the edit.
-func ClosingEdit(t Stamped, r symlinktree.Resource, member string) (d schema.Defect, closes bool) {
+func ClosingEdit(t symlinktree.Reader, r symlinktree.Resource, member string) (d schema.Defect, closes bool) {
 	if EditOf(t, r, member) != EditFound {
 		return d, false
 	}

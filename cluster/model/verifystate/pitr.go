@@ -25,15 +25,9 @@ func Touches(d schema.Defect, s extent.Range) bool {
 	return false
 }
 
-// Links is a tree or a snapshot of one.
-type Links interface {
-	schema.Getter
-	symlinktree.Reader
-}
-
 // CheckRecoveryWindow returns an error if the point in time at can have wrong content on a member. A repair corrects
 // only the present, because the member saves what the repair overwrites.
-func CheckRecoveryWindow(s Links, r symlinktree.Resource, member string, at logfile.Position) error {
+func CheckRecoveryWindow(s symlinktree.Reader, r symlinktree.Resource, member string, at logfile.Position) error {
 	if HasWrongContent(Verdicts(s, r, symlinktree.Members(s, r))[member]) {
 		return fmt.Errorf("a scrub has found the copy of %s different, so its snapshots and its recovery window can have wrong content", member)
 	}
@@ -45,7 +39,7 @@ func CheckRecoveryWindow(s Links, r symlinktree.Resource, member string, at logf
 
 // Obsolete returns the links about the copy of a member that lose their meaning when it leaves. What is known to be
 // wrong stays: the member can join again with its disk and its recovery window.
-func Obsolete(t schema.Getter, r symlinktree.Resource, member string) []string {
+func Obsolete(t schema.Reader, r symlinktree.Resource, member string) []string {
 	paths := []string{schema.CopyAsIs.Of(r, member).Path}
 	if link := schema.Verified.Of(r, member); !HasWrongContent(link.Get(t)) {
 		paths = append(paths, link.Path)

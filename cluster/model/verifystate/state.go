@@ -14,7 +14,7 @@ type State struct {
 }
 
 // Read returns the state of a resource.
-func Read(t schema.Getter, r symlinktree.Resource) State {
+func Read(t schema.Reader, r symlinktree.Resource) State {
 	return State{schema.Verify.Of(r).Get(t), schema.VerifyRunning.Of(r).Get(t)}
 }
 
@@ -59,7 +59,7 @@ func (s State) OldestNeeded() schema.VerifyToken {
 // Verdicts returns what is known about the copy of each member. A tie needs two sides: when the other side has left or
 // was copied again, the remaining copy has no defect. The same holds for a copy that only a scrub checksum has found
 // wrong.
-func Verdicts(t schema.Getter, r symlinktree.Resource, members []string) map[string]schema.VerifyVerdict {
+func Verdicts(t schema.Reader, r symlinktree.Resource, members []string) map[string]schema.VerifyVerdict {
 	all := make(map[string]schema.VerifyVerdict, len(members))
 	var defective []string
 	for _, m := range members {

@@ -72,9 +72,9 @@ func (o *observer) asLogged(e Event) (logged eventlog.Event, ok bool) {
 	case RoleChanged, FailedOver:
 		return logged, false
 	case SyncBegun:
-		logged.Kind, logged.Condition, logged.Severity = eventlog.Problem, "sync-running", status.Warning.String()
+		logged.Kind, logged.Condition, logged.Severity = eventlog.Problem, status.CondSyncRunning.Name, status.Warning.String()
 	case SyncEnded:
-		logged.Kind, logged.Condition = eventlog.Solved, "sync-running"
+		logged.Kind, logged.Condition = eventlog.Solved, status.CondSyncRunning.Name
 	default:
 		logged.Kind = eventlog.Solved
 		if _, begins := endKind[e.Kind]; begins {

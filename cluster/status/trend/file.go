@@ -12,22 +12,22 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// Limit is the maximum size of a file in bytes. 10 busy resources need a quarter of it for a week.
-const Limit = 4 << 20
+// limit is the maximum size of a file in bytes. 10 busy resources need a quarter of it for a week.
+const limit = 4 << 20
 
 // keepalive is the longest time between two frames. A reader takes a longer pause as a time in which marsd did not
 // record.
 const keepalive = 5 * time.Minute
 
-// File is the path of the file of a node below its root.
-func File(root, node string) string {
+// file is the path of the file of a node below its root.
+func file(root, node string) string {
 	return filepath.Join(root, schema.TrendFile.Of(node).Path)
 }
 
 // Read reads the file of a node. It is no error if the file is missing, damaged or of another format: the result has
 // what can be read.
 func Read(fsys vfs.FS, root, node string) (*Trend, error) {
-	b, err := readFile(fsys, File(root, node))
+	b, err := readFile(fsys, file(root, node))
 	if err != nil {
 		return &Trend{}, err
 	}
@@ -46,11 +46,11 @@ type Reader struct {
 
 // Read does the same as the function Read.
 func (r *Reader) Read() (*Trend, error) {
-	st, err := r.FS.Lstat(File(r.Root, r.Node))
+	st, err := r.FS.Lstat(file(r.Root, r.Node))
 	if err == nil && r.last != nil && st.Size() == r.size {
 		return r.last, nil
 	}
-	b, err := readFile(r.FS, File(r.Root, r.Node))
+	b, err := readFile(r.FS, file(r.Root, r.Node))
 	if err != nil {
 		return &Trend{}, err
 	}
@@ -60,7 +60,7 @@ func (r *Reader) Read() (*Trend, error) {
 }
 
 func readFile(fsys vfs.FS, name string) ([]byte, error) {
-	b, err := vfs.ReadFile(fsys, name, 2*Limit)
+	b, err := vfs.ReadFile(fsys, name, 2*limit)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -103,7 +103,7 @@ type Writer struct {
 // Open opens the file of a node for writing and returns its content. The time between its last step and now is recorded
 // as unknown.
 func Open(fsys vfs.FS, root, node string) (*Writer, *Trend, error) {
-	return open(fsys, File(root, node), Limit)
+	return open(fsys, file(root, node), limit)
 }
 
 func open(fsys vfs.FS, name string, limit int64) (*Writer, *Trend, error) {

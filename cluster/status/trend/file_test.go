@@ -49,7 +49,7 @@ func load(t *testing.T, name string) *Trend {
 // Events are listed by their time, although a condition is recorded some seconds after it began.
 func TestEventsInOrder(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "local-a", "trend")
-	w, _ := openFile(t, name, Limit)
+	w, _ := openFile(t, name, limit)
 	appendStep(t, w, start.Add(3*time.Second), nil, Event{Time: start.Add(3 * time.Second), Resource: "r0", Kind: RoleChanged, Text: "second"})
 	appendStep(t, w, start.Add(4*time.Second), nil, Event{Time: start, Resource: "r0", Kind: ProblemFound, Text: "first"})
 	for _, resource := range []string{"", "r0"} {
@@ -61,7 +61,7 @@ func TestEventsInOrder(t *testing.T) {
 
 func TestCurve(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "local-a", "trend")
-	w, _ := openFile(t, name, Limit)
+	w, _ := openFile(t, name, limit)
 	for i := range 6 {
 		appendStep(t, w, start.Add(time.Duration(i)*Step), map[Series]Sample{r0b: {Known: true, Write: int64(i) * 100, Lag: float64(i) / 2, Behind: 7}})
 	}
@@ -77,7 +77,7 @@ func TestCurve(t *testing.T) {
 
 func TestUnchangedCostsNothing(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "local-a", "trend")
-	w, _ := openFile(t, name, Limit)
+	w, _ := openFile(t, name, limit)
 	same := map[Series]Sample{r0b: {Known: true}}
 	appendStep(t, w, start, same)
 	size, at := w.size, start
@@ -95,9 +95,9 @@ func TestUnchangedCostsNothing(t *testing.T) {
 
 func TestRestartLeavesGap(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "local-a", "trend")
-	w, _ := openFile(t, name, Limit)
+	w, _ := openFile(t, name, limit)
 	appendStep(t, w, start, map[Series]Sample{r0b: {Known: true, Write: 5}})
-	w, old := openFile(t, name, Limit)
+	w, old := openFile(t, name, limit)
 	if !old.Until().Equal(start) {
 		t.Errorf("recorded until %v, want %v", old.Until(), start)
 	}
@@ -115,7 +115,7 @@ func TestRestartLeavesGap(t *testing.T) {
 func TestDamagedFile(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "local-a", "trend")
-	w, _ := openFile(t, name, Limit)
+	w, _ := openFile(t, name, limit)
 	for i := range 4 {
 		appendStep(t, w, start.Add(time.Duration(i)*Step), map[Series]Sample{r0b: {Known: true, Write: int64(i) + 1}, {"r1", "a"}: {Known: true, Lag: float64(i)}},
 			Event{Time: start, Resource: "r0", Host: "b", Kind: PeerLost, Condition: "replica-silent", Text: "no contact with b"})
@@ -133,7 +133,7 @@ func TestDamagedFile(t *testing.T) {
 		if err := os.WriteFile(cut, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		w, _ := openFile(t, cut, Limit)
+		w, _ := openFile(t, cut, limit)
 		appendStep(t, w, start.Add(20*Step), map[Series]Sample{r0b: {Known: true, Write: 99}})
 		if c := load(t, cut).Curve(r0b, start.Add(21*Step), Step, 1); c[0].Write != 99 {
 			t.Fatalf("after damage %d the next step is lost: %+v", n, c)
@@ -175,7 +175,7 @@ func TestBounded(t *testing.T) {
 // TestClockAhead: samples from a clock that was a day ahead are dropped when it is right again.
 func TestClockAhead(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "local-a", "trend")
-	w, _ := openFile(t, name, Limit)
+	w, _ := openFile(t, name, limit)
 	appendStep(t, w, start, map[Series]Sample{r0b: {Known: true, Write: 1}})
 	appendStep(t, w, start.Add(24*time.Hour), map[Series]Sample{r0b: {Known: true, Write: 2}})
 	appendStep(t, w, start.Add(Step), map[Series]Sample{r0b: {Known: true, Write: 3}})
@@ -194,7 +194,7 @@ func TestMissingFile(t *testing.T) {
 
 func TestUsual(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "local-a", "trend")
-	w, _ := openFile(t, name, Limit)
+	w, _ := openFile(t, name, limit)
 	for i, rate := range []int64{100, 0, 300, 0, 200, 0} {
 		appendStep(t, w, start.Add(time.Duration(i)*Step), map[Series]Sample{r0b: {Known: true, Write: rate, Replay: rate, Lag: float64(rate) / 100}})
 	}

@@ -34,25 +34,25 @@ var conditionKinds = map[string]struct {
 	kind Kind
 	text string // %s is the host
 }{
-	"behind": {FellBehind, "%s fell behind"}, "not-replayed": {FellBehind, "%s fell behind"}, "backlog": {FellBehind, "%s fell behind"},
-	"replica-behind": {FellBehind, "%s fell behind"}, "replica-not-replayed": {FellBehind, "%s fell behind"},
-	"primary-silent": {PeerLost, "no contact with %s"}, "primary-silent-last": {PeerLost, "no contact with %s"},
-	"primary-unheard": {PeerLost, "no contact with %s"}, "old-primary-silent": {PeerLost, "no contact with %s"},
-	"replica-silent": {PeerLost, "no contact with %s"}, "replica-unheard": {PeerLost, "no contact with %s"},
-	"replica-stopped": {PeerLost, "marsd on %s stopped"},
-	"not-connected":   {PeerLost, "no connection with %s"}, "secret-differs": {PeerLost, "no connection with %s"},
-	"emergency": {EmergencyBegun, "emergency mode on %s"},
+	status.CondBehind.Name: {FellBehind, "%s fell behind"}, status.CondNotReplayed.Name: {FellBehind, "%s fell behind"}, status.CondBacklog.Name: {FellBehind, "%s fell behind"},
+	status.CondReplicaBehind.Name: {FellBehind, "%s fell behind"}, status.CondReplicaNotReplayed.Name: {FellBehind, "%s fell behind"},
+	status.CondPrimarySilent.Name: {PeerLost, "no contact with %s"}, status.CondPrimarySilentLast.Name: {PeerLost, "no contact with %s"},
+	status.CondPrimaryUnheard.Name: {PeerLost, "no contact with %s"}, status.CondOldPrimarySilent.Name: {PeerLost, "no contact with %s"},
+	status.CondReplicaSilent.Name: {PeerLost, "no contact with %s"}, status.CondReplicaUnheard.Name: {PeerLost, "no contact with %s"},
+	status.CondReplicaStopped.Name: {PeerLost, "marsd on %s stopped"},
+	status.CondNotConnected.Name:   {PeerLost, "no connection with %s"}, status.CondSecretDiffers.Name: {PeerLost, "no connection with %s"},
+	status.CondEmergency.Name: {EmergencyBegun, "emergency mode on %s"},
 }
 
 // primaryLost has the conditions in which the host without contact is the primary.
-var primaryLost = []string{"primary-silent", "primary-silent-last"}
+var primaryLost = []string{status.CondPrimarySilent.Name, status.CondPrimarySilentLast.Name}
 
 // endTexts are the texts of events that end a condition; %s is the host.
 var endTexts = map[Kind]string{CaughtUp: "%s caught up", PeerReturned: "%s is back",
 	EmergencyEnded: "emergency mode on %s ended", SyncBegun: "%s began to sync", SyncEnded: "%s finished syncing"}
 
 // syncProgress has the conditions of a sync that goes its way. The amount that is left reports its begin and its end.
-var syncProgress = []string{"sync-running", "sync-starting", "sync-queued"}
+var syncProgress = []string{status.CondSyncRunning.Name, status.CondSyncStarting.Name, status.CondSyncQueued.Name}
 
 // confirmAfter is how long a condition has to last before it becomes an event.
 const confirmAfter = 2 * pollInterval
@@ -244,7 +244,7 @@ func (o *observer) nextConfirmation(resource string) (at time.Time) {
 // shortText returns a finding without its details, in at most textLimit bytes.
 func shortText(f status.Finding) string {
 	s := f.Problem
-	if !slices.Contains([]string{"message", "broken-link", "clock-off"}, f.Name) {
+	if !slices.Contains([]string{status.CondMessage.Name, status.CondBrokenLink.Name, status.CondClockOff.Name}, f.Name) {
 		s, _, _ = strings.Cut(s, ": ")
 	}
 	if len(s) > textLimit {

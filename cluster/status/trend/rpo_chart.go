@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// ChartHeight is the height of the box of a Chart.
-const ChartHeight = 100
+// chartHeight is the height of the box of a Chart.
+const chartHeight = 100
 
-// RPOChart has the SVG paths of a curve of the data at risk, in a box of Width by ChartHeight. Its scale is logarithmic, so
+// RPOChart has the SVG paths of a curve of the data at risk, in a box of Width by chartHeight. Its scale is logarithmic, so
 // that seconds stay visible below a target of minutes.
 type RPOChart struct {
 	Width   int
@@ -31,7 +31,7 @@ func NewRPOChart(steps []RPOStep, target time.Duration) RPOChart {
 	const margin = 18 // above the highest value, for the label of the target
 	top := math.Log1p(max(c.Peak, target, time.Second).Seconds())
 	y := func(d time.Duration) float64 {
-		return math.Round(10*(ChartHeight-math.Log1p(d.Seconds())/top*(ChartHeight-margin))) / 10
+		return math.Round(10*(chartHeight-math.Log1p(d.Seconds())/top*(chartHeight-margin))) / 10
 	}
 	c.Target = y(target)
 	eachRun(steps, func(s RPOStep) bool { return s.Known }, func(from, to int) {
@@ -46,7 +46,7 @@ func NewRPOChart(steps []RPOStep, target time.Duration) RPOChart {
 		}
 		fmt.Fprintf(&line, "H%d", to)
 		c.Line += line.String()
-		c.Area += fmt.Sprintf("%sV%dH%dZ", &line, ChartHeight, from)
+		c.Area += fmt.Sprintf("%sV%dH%dZ", &line, chartHeight, from)
 	})
 	c.Outside = bands(steps, func(s RPOStep) bool { return s.Outside })
 	c.Unknown = bands(steps, func(s RPOStep) bool { return s.Gap && !s.Outside })
@@ -55,7 +55,7 @@ func NewRPOChart(steps []RPOStep, target time.Duration) RPOChart {
 
 func bands(steps []RPOStep, has func(RPOStep) bool) string {
 	var b strings.Builder
-	eachRun(steps, has, func(from, to int) { fmt.Fprintf(&b, "M%d 0H%dV%dH%dZ", from, to, ChartHeight, from) })
+	eachRun(steps, has, func(from, to int) { fmt.Fprintf(&b, "M%d 0H%dV%dH%dZ", from, to, chartHeight, from) })
 	return b.String()
 }
 

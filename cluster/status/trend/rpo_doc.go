@@ -1,6 +1,6 @@
 package trend
 
-// This part of the package keeps the history of the data at risk, for marsadm report and the status page.
+// The code in rpo*.go keeps the history of the data at risk, for marsadm report and the status page.
 //
 // A Meter on the primary sums samples up in records, and writes them to the event log, from which each full node gets a
 // copy. A History reads them there. docs/internals/RPO-FORMAT.md has the format.

@@ -20,8 +20,8 @@ const (
 // The batches of all nodes take at most Budget bytes in Span. A quarter of that is for early batches, of which a node
 // can save up for earlyBurst bytes.
 const (
-	RPOBudget  = 24 << 20
-	RPOSpan    = 90 * 24 * time.Hour
+	rpoBudget  = 24 << 20
+	rpoSpan    = 90 * 24 * time.Hour
 	earlyBurst = 32 << 10
 
 	eventOverhead = 360      // bytes of an event without its data
@@ -183,7 +183,7 @@ func (m *RPOMeter) announce(now time.Duration) {
 // has its overhead, and half by resources.
 func (m *RPOMeter) rate(nodes, resources int) float64 {
 	share := 1/float64(max(1, nodes)) + float64(len(m.tracks))/float64(max(1, resources, len(m.tracks)))
-	return RPOBudget / RPOSpan.Seconds() * share / 2
+	return rpoBudget / rpoSpan.Seconds() * share / 2
 }
 
 // Tick writes a batch if one is due. cluster counts those that share the budget.
@@ -201,7 +201,7 @@ func (m *RPOMeter) Tick(now time.Duration, wall time.Time, cluster func() (nodes
 	parts := m.collect(now)
 	m.size = 0
 	for _, part := range parts {
-		m.size += eventOverhead + float64(len(m.encode(part, now, RPOSpan)))
+		m.size += eventOverhead + float64(len(m.encode(part, now, rpoSpan)))
 	}
 	if isEarly {
 		credit -= m.size

@@ -23,7 +23,7 @@ func storedSize(t *testing.T, e eventlog.Event) int {
 
 // The batches of all nodes stay within the budget, whatever the resources do, and no time is lost for that.
 func TestSizeOf90Days(t *testing.T) {
-	if RPOBudget > eventlog.Limits[eventlog.Measurements]*3/4 {
+	if rpoBudget > eventlog.Limits[eventlog.Measurements]*3/4 {
 		t.Error("the budget leaves no room in the event log")
 	}
 	for _, tc := range []struct {
@@ -33,11 +33,11 @@ func TestSizeOf90Days(t *testing.T) {
 		interval    time.Duration // the longest between two batches
 	}{
 		{1, 1, false, 4 << 20, 15 * time.Minute},
-		{2, 50, false, RPOBudget, time.Hour},
-		{2, 1, true, RPOBudget, 15 * time.Minute},
-		{2, 50, true, RPOBudget, 9 * time.Hour},
-		{20, 5, true, RPOBudget, 9 * time.Hour},
-		{1, 1000, false, RPOBudget, 6 * time.Hour},
+		{2, 50, false, rpoBudget, time.Hour},
+		{2, 1, true, rpoBudget, 15 * time.Minute},
+		{2, 50, true, rpoBudget, 9 * time.Hour},
+		{20, 5, true, rpoBudget, 9 * time.Hour},
+		{1, 1000, false, rpoBudget, 6 * time.Hour},
 	} {
 		t.Run(fmt.Sprint(tc.nodes, " nodes with ", tc.each, ", flapping ", tc.flaps), func(t *testing.T) {
 			t.Parallel()
@@ -49,7 +49,7 @@ func TestSizeOf90Days(t *testing.T) {
 				names = append(names, fmt.Sprint("r", i))
 				n.meter.Begin(names[i], n.uptime(), unknownAge)
 			}
-			for step := 0; w.elapsed < RPOSpan; step++ {
+			for step := 0; w.elapsed < rpoSpan; step++ {
 				if step == 0 || (tc.flaps && step%10 == 0) {
 					for _, name := range names {
 						n.meter.Add(name, n.uptime(), RPOSample{Known: true, Seconds: float64(step % 20 / 10), Target: testTarget})

@@ -50,8 +50,8 @@ func (d *Driver) mountFileSystem(ctx context.Context, volume, device, dir string
 	if err != nil {
 		return err
 	}
-	err = FileSystem(device, dir, fsType(c), c.GetMount().MountFlags, format == formatting)
-	if err != nil && format == formatting && !IsFormatError(err) { // only an unfinished mkfs is repeated
+	err = fileSystem(device, dir, fsType(c), c.GetMount().MountFlags, format == formatting)
+	if err != nil && format == formatting && !isFormatError(err) { // only an unfinished mkfs is repeated
 		err = errors.Join(err, formats.delete(context.WithoutCancel(ctx), d.Admin, volume))
 	}
 	return err

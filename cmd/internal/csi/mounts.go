@@ -18,8 +18,8 @@ import (
 	"mars/internal/sys/linux"
 )
 
-// This part of the package formats, mounts, measures and enlarges the file systems of volumes. Each function can be repeated
-// after a kill.
+// The code in mounts*.go formats, mounts, measures and enlarges the file systems of volumes. Each function can be
+// repeated after a kill.
 
 var mounter = sync.OnceValue(func() *mount.SafeFormatAndMount {
 	return mount.NewSafeFormatAndMount(mount.NewWithoutSystemd(""), exec.New())
@@ -72,8 +72,8 @@ func newMount(info linux.Mount) *Mount {
 	return m
 }
 
-// FileSystem mounts a device. With mayFormat it formats a device on which it finds no file system.
-func FileSystem(device, dir, fsType string, flags []string, mayFormat bool) error {
+// fileSystem mounts a device. With mayFormat it formats a device on which it finds no file system.
+func fileSystem(device, dir, fsType string, flags []string, mayFormat bool) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
@@ -98,14 +98,14 @@ func FileSystem(device, dir, fsType string, flags []string, mayFormat bool) erro
 	return err
 }
 
-// IsFormatError reports whether FileSystem has failed in mkfs.
-func IsFormatError(err error) bool {
+// isFormatError reports whether fileSystem has failed in mkfs.
+func isFormatError(err error) bool {
 	e, ok := errors.AsType[mount.MountError](err)
 	return ok && e.Type == mount.FormatFailed
 }
 
-// Bind makes a directory or a device node appear at target, which it creates.
-func Bind(source, target string, readOnly bool) error {
+// bind makes a directory or a device node appear at target, which it creates.
+func bind(source, target string, readOnly bool) error {
 	info, err := os.Stat(source)
 	if err != nil {
 		return err
@@ -123,13 +123,13 @@ func Bind(source, target string, readOnly bool) error {
 		flags = append(flags, "ro")
 	}
 	if err := mounter().Mount(source, target, "", flags); err != nil {
-		return errors.Join(err, Unbind(target))
+		return errors.Join(err, unbind(target))
 	}
 	return nil
 }
 
-// Unmount unmounts a path if it is mounted.
-func Unmount(path string) error {
+// unmount unmounts a path if it is mounted.
+func unmount(path string) error {
 	m, err := mountAt(path)
 	if m == nil {
 		return err
@@ -137,9 +137,9 @@ func Unmount(path string) error {
 	return mounter().Unmount(path)
 }
 
-// Unbind undoes Bind.
-func Unbind(target string) error {
-	if err := Unmount(target); err != nil {
+// unbind undoes Bind.
+func unbind(target string) error {
+	if err := unmount(target); err != nil {
 		return err
 	}
 	if err := os.Remove(target); !errors.Is(err, fs.ErrNotExist) {

@@ -105,11 +105,11 @@ func (n *node) NodePublishVolume(ctx context.Context, req *csi.NodePublishVolume
 	case m.Device == staged.Device && m.ReadOnly:
 		return nil, status.Errorf(codes.AlreadyExists, "%s is mounted read-only", req.TargetPath)
 	default: // it has an earlier device, or a kill has come between the two steps of a read-only bind
-		if err := Unmount(req.TargetPath); err != nil {
+		if err := unmount(req.TargetPath); err != nil {
 			return nil, err
 		}
 	}
-	return &csi.NodePublishVolumeResponse{}, Bind(staged.Path, req.TargetPath, readOnly)
+	return &csi.NodePublishVolumeResponse{}, bind(staged.Path, req.TargetPath, readOnly)
 }
 
 func (n *node) NodeUnpublishVolume(_ context.Context, req *csi.NodeUnpublishVolumeRequest) (*csi.NodeUnpublishVolumeResponse, error) {
@@ -118,7 +118,7 @@ func (n *node) NodeUnpublishVolume(_ context.Context, req *csi.NodeUnpublishVolu
 		return nil, err
 	}
 	defer unlock()
-	return &csi.NodeUnpublishVolumeResponse{}, Unbind(req.TargetPath)
+	return &csi.NodeUnpublishVolumeResponse{}, unbind(req.TargetPath)
 }
 
 func (n *node) NodeGetVolumeStats(ctx context.Context, req *csi.NodeGetVolumeStatsRequest) (*csi.NodeGetVolumeStatsResponse, error) {

@@ -100,7 +100,7 @@ func (d *Driver) stage(ctx context.Context, req stageRequest) (*Mount, error) {
 		if err := restages.put(ctx, d.Admin, stageKey(volume, d.Host), stagedPath(req)); err != nil {
 			return nil, unfinished(err)
 		}
-		if err := Unmount(old.Path); err != nil {
+		if err := unmount(old.Path); err != nil {
 			return nil, unfinished(err)
 		}
 	}
@@ -141,7 +141,7 @@ func (d *Driver) mount(ctx context.Context, req stageRequest) (*Mount, error) {
 		return nil, err
 	}
 	if c.GetBlock() != nil {
-		err = Bind(device, path, false)
+		err = bind(device, path, false)
 	} else {
 		err = d.mountFileSystem(ctx, volume, device, path, c)
 	}
@@ -182,10 +182,10 @@ func hasMount(dir string) bool {
 
 func unmountStage(dir string) error {
 	// In this order, because a file system can have a file with the name of deviceFile.
-	if err := Unmount(dir); err != nil {
+	if err := unmount(dir); err != nil {
 		return err
 	}
-	return Unbind(filepath.Join(dir, deviceFile))
+	return unbind(filepath.Join(dir, deviceFile))
 }
 
 // unstage empties a staging directory, unless that belongs to another volume, and releases the volume.

@@ -21,7 +21,7 @@ import (
 func idleScenario(t *testing.T) *scenario {
 	t.Helper()
 	s := &scenario{
-		opt: Options{Dir: filepath.Join(t.TempDir(), "d"), Size: 2 * imageSize, Exe: "/bin/false"},
+		opt: options{Dir: filepath.Join(t.TempDir(), "d"), Size: 2 * imageSize, Exe: "/bin/false"},
 		ui:  newUI(io.Discard, false, false),
 		app: &application{},
 	}

@@ -15,8 +15,8 @@ import (
 	"mars/internal/format/input"
 )
 
-// Options of the demo.
-type Options struct {
+// options of the demo.
+type options struct {
 	// Keep leaves the cluster running and prints how to use it.
 	Keep bool
 	// Tour shows the commands of the original MARS and their symlinks instead.
@@ -37,7 +37,7 @@ type Options struct {
 
 // Command is `marsd demo`.
 func Command() *cobra.Command {
-	o := Options{Size: defaultSize}
+	o := options{Size: defaultSize}
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "a cluster of three nodes on this machine, driven and explained step by step",
@@ -52,7 +52,7 @@ It needs no root. The exit code is 0 if all checks have passed.`,
 			o.NoColor = os.Getenv("NO_COLOR") != ""
 			ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 			defer stop()
-			err := Run(ctx, o, cmd.OutOrStdout())
+			err := run(ctx, o, cmd.OutOrStdout())
 			if err != nil && ctx.Err() != nil {
 				return errors.New("interrupted; everything has been cleaned up")
 			}

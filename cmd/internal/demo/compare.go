@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"mars/internal/format/wording"
 	"mars/internal/sys/vfs"
 )
 
@@ -45,7 +46,7 @@ func (s *scenario) compare(list []content) error {
 			return err
 		}
 	}
-	s.ui.check("all %s are equal", bytesText(int64(len(s.app.image))))
+	s.ui.check("all %s are equal", wording.SizeText(int64(len(s.app.image))))
 	return nil
 }
 

@@ -40,7 +40,7 @@ func TestImageIsExt4(t *testing.T) {
 func TestFailure(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "d")
 	var out bytes.Buffer
-	err := Run(t.Context(), Options{Dir: dir, Size: 2 * imageSize, Exe: "/bin/false"}, &out)
+	err := run(t.Context(), options{Dir: dir, Size: 2 * imageSize, Exe: "/bin/false"}, &out)
 	if err == nil || !strings.Contains(err.Error(), "has ended while waiting") {
 		t.Errorf("error %v, want that the daemon has ended", err)
 	}
@@ -62,7 +62,7 @@ func TestCancelled(t *testing.T) {
 	cancel()
 	dir := filepath.Join(t.TempDir(), "d")
 	var out bytes.Buffer
-	if err := Run(ctx, Options{Dir: dir, Size: 2 * imageSize, Exe: "/bin/false"}, &out); !errors.Is(err, context.Canceled) {
+	if err := run(ctx, options{Dir: dir, Size: 2 * imageSize, Exe: "/bin/false"}, &out); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v, want %v", err, context.Canceled)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
@@ -72,7 +72,7 @@ func TestCancelled(t *testing.T) {
 
 func TestBadOptions(t *testing.T) {
 	exists := t.TempDir()
-	for name, o := range map[string]Options{
+	for name, o := range map[string]options{
 		"too small":  {Size: imageSize},
 		"unaligned":  {Size: 2*imageSize + 1},
 		"too large":  {Size: 1 << 40},
@@ -81,7 +81,7 @@ func TestBadOptions(t *testing.T) {
 		"no parent":  {Dir: filepath.Join(exists, "missing", "d")},
 	} {
 		var out bytes.Buffer
-		if err := Run(t.Context(), o, &out); err == nil {
+		if err := run(t.Context(), o, &out); err == nil {
 			t.Errorf("%s: the options are accepted", name)
 		}
 	}
@@ -198,7 +198,7 @@ func TestSizeOption(t *testing.T) {
 // TestOddDirectory: the nodes get a short path without blanks, which is removed with the directory.
 func TestOddDirectory(t *testing.T) {
 	for _, name := range []string{"two words", "a,b", strings.Repeat("x", maxSocketPath)} {
-		s := &scenario{opt: Options{Dir: filepath.Join(t.TempDir(), name)}}
+		s := &scenario{opt: options{Dir: filepath.Join(t.TempDir(), name)}}
 		if err := s.makeDir(); err != nil {
 			t.Fatal(err)
 		}

@@ -30,7 +30,7 @@ const (
 
 // scenario is one run of the demo.
 type scenario struct {
-	opt   Options
+	opt   options
 	ui    *ui
 	dir   string
 	nodes []*node
@@ -50,8 +50,8 @@ func (s *scenario) alpha() *node { return s.nodes[0] }
 func (s *scenario) beta() *node  { return s.nodes[1] }
 func (s *scenario) gamma() *node { return s.nodes[2] }
 
-// Run runs the demo and prints it to out. It returns nil if all checks have passed.
-func Run(ctx context.Context, o Options, out io.Writer) (err error) {
+// run runs the demo and prints it to out. It returns nil if all checks have passed.
+func run(ctx context.Context, o options, out io.Writer) (err error) {
 	o.Size = cmp.Or(o.Size, defaultSize)
 	if err := checkSize(o.Size); err != nil {
 		return err

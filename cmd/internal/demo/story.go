@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mars/internal/format/input"
+	"mars/internal/format/wording"
 	"mars/internal/sys/wait"
 )
 
@@ -168,7 +169,7 @@ func (s *scenario) recoverInTime(ctx context.Context) error {
 	}
 	const blocks = 256
 	s.ui.say("At %s a faulty program on beta overwrites the first %s of the device.",
-		time.Now().Format(time.TimeOnly), bytesText(blocks*blockSize))
+		time.Now().Format(time.TimeOnly), wording.SizeText(blocks*blockSize))
 	if err := s.overwrite(ctx, b, blocks, 0); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"mars/internal/format/schema"
 	"mars/internal/format/value"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -100,11 +101,11 @@ func (s *scenario) writeImage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.ui.check("%s written and flushed in %s: FLUSH means that it is durable in alpha's log", bytesText(imageSize), millis(took))
+	s.ui.check("%s written and flushed in %s: FLUSH means that it is durable in alpha's log", wording.SizeText(imageSize), millis(took))
 	log := filepath.Join(a.root(), res("log-000000001-alpha"))
 	if st, err := os.Stat(log); err == nil {
 		s.ui.links([]link{{"alpha:/mars/" + res("log-000000001-alpha"),
-			bytesText(st.Size()) + ", a file: everything that was written, in order"}})
+			wording.SizeText(st.Size()) + ", a file: everything that was written, in order"}})
 	}
 	return nil
 }
@@ -139,7 +140,7 @@ func (s *scenario) joinResource(ctx context.Context) error {
 		consistent := pending == 0
 		for _, n := range replicas {
 			done := number(n.get(res("syncstatus-" + n.name)))
-			bars = append(bars, bar{n.name, done, s.opt.Size, fmt.Sprintf("%s of %s", bytesText(done), bytesText(s.opt.Size))})
+			bars = append(bars, bar{n.name, done, s.opt.Size, fmt.Sprintf("%s of %s", wording.SizeText(done), wording.SizeText(s.opt.Size))})
 			if done < s.opt.Size || s.view(ctx, n, "is-consistent") != 1 {
 				consistent = false
 			}
@@ -187,7 +188,7 @@ func (s *scenario) killAndRecover(ctx context.Context) error {
 		if rest < 0 || size < 0 {
 			return false, "no view yet"
 		}
-		s.ui.progress([]bar{{"gamma", size - rest, size, fmt.Sprintf("%s behind", bytesText(rest))}})
+		s.ui.progress([]bar{{"gamma", size - rest, size, fmt.Sprintf("%s behind", wording.SizeText(rest))}})
 		// The application keeps writing: gamma has to reach the position at which it came back.
 		return s.reached(g, target), fmt.Sprintf("%d bytes behind", rest)
 	})

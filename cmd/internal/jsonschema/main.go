@@ -1,7 +1,7 @@
 // Command jsonschema writes the JSON Schema of cluster.yaml, with which editors complete and check that file. The keys
 // and their options are those of package desired, and the descriptions those of the manual. `make man` runs it in the
 // root of the project.
-package jsonschema
+package main
 
 import (
 	"fmt"

@@ -149,14 +149,7 @@ func upperFirst(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
 // wrap breaks a text into lines of at most width characters, if its words permit.
 func wrap(text string, width int) (lines []string) {
-	line := ""
-	for word := range strings.FieldsSeq(text) {
-		if line != "" && len(line)+1+len(word) > width {
-			lines, line = append(lines, line), ""
-		}
-		line = strings.TrimSpace(line + " " + word)
-	}
-	return append(lines, line)
+	return strings.Split(strings.TrimSuffix(wording.Wrap("", text, "", width), "\n"), "\n")
 }
 
 // daemon returns the manual page marsd(8).

@@ -129,10 +129,9 @@ func parseNumber(text, format string) (number uint64, ok bool) {
 
 // loops returns the loop devices whose files are in the storage.
 func (s storage) loops() (names []string) {
-	dirs, _ := filepath.Glob("/sys/block/loop*")
-	for _, dir := range dirs {
-		if s.has(readLine(dir + "/loop/backing_file")) {
-			names = append(names, filepath.Base(dir))
+	for name, file := range linux.Loops(linux.Sysfs) {
+		if s.has(file) {
+			names = append(names, name)
 		}
 	}
 	return names

@@ -39,7 +39,7 @@ func overviewOf(tree *symlinktree.Tree) *status.Overview {
 // that names it, and there must be no others.
 func alertCase(t *testing.T, name string, o *status.Overview) alerttest.Case {
 	t.Helper()
-	families, err := Metrics(o, noCounts{}).Gather()
+	families, err := metrics(o, noCounts{}).Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,9 @@
 package web
 
-import "mars/cluster/status"
+import (
+	"mars/cluster/status"
+	"mars/internal/format/wording"
+)
 
 // The metrics of a forecast. They exist on the primary, for each member that does not keep up.
 var (
@@ -31,18 +34,18 @@ func forecastTable(sum *status.Summary) *table {
 		for _, f := range r.Forecasts {
 			outcome := cell{Text: "does not catch up", Hint: f.Text}
 			if f.CatchUp != nil {
-				outcome.Text = "caught up in " + status.AgeText(*f.CatchUp)
+				outcome.Text = "caught up in " + wording.AgeText(*f.CatchUp)
 			} else if f.Full != nil {
-				outcome.Note = "the space for logs on " + f.Primary + " is full in " + status.AgeText(*f.Full)
+				outcome.Note = "the space for logs on " + f.Primary + " is full in " + wording.AgeText(*f.Full)
 			}
-			line := plain(status.SizeText(f.LineRate) + "/s")
+			line := plain(wording.SizeText(f.LineRate) + "/s")
 			if f.Bottleneck == "replay" {
-				line.Note = "replay takes " + status.SizeText(f.ReplayRate) + "/s"
+				line.Note = "replay takes " + wording.SizeText(f.ReplayRate) + "/s"
 			} else if f.LimitedBy != "" {
 				line.Note = "limited by " + f.LimitedBy + " on " + f.Primary
 			}
-			t.add(rowOf(r.Resource, busy), nodeCell(sum, f.Host), plain(status.SizeText(f.RestBytes)),
-				plain(status.SizeText(f.WriteRate)+"/s"), line, outcome)
+			t.add(rowOf(r.Resource, busy), nodeCell(sum, f.Host), plain(wording.SizeText(f.RestBytes)),
+				plain(wording.SizeText(f.WriteRate)+"/s"), line, outcome)
 		}
 	}
 	return t

@@ -35,7 +35,7 @@ mars_backlog_catch_up_seconds{replica="c",resource="r0"} 40
 # TYPE mars_backlog_space_full_seconds gauge
 mars_backlog_space_full_seconds{replica="b",resource="r0"} 600
 `
-	err := testutil.GatherAndCompare(Metrics(o, counted{}), strings.NewReader(want), "mars_backlog_catch_up_seconds", "mars_backlog_space_full_seconds")
+	err := testutil.GatherAndCompare(metrics(o, counted{}), strings.NewReader(want), "mars_backlog_catch_up_seconds", "mars_backlog_space_full_seconds")
 	if err != nil {
 		t.Error(err)
 	}

@@ -35,7 +35,7 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		answer(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
-	promhttp.HandlerFor(disjoint{s.process, Metrics(o, s.cfg.Counts)},
+	promhttp.HandlerFor(disjoint{s.process, metrics(o, s.cfg.Counts)},
 		promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
 }
 
@@ -51,8 +51,8 @@ func (d disjoint) Gather() (all []*dto.MetricFamily, err error) {
 	return all, err
 }
 
-// Metrics returns the metrics of a report.
-func Metrics(o *status.Overview, counts Counts) prometheus.Gatherer {
+// metrics returns the metrics of a report.
+func metrics(o *status.Overview, counts Counts) prometheus.Gatherer {
 	scrape := prometheus.NewRegistry()
 	scrape.MustRegister(&collector{o, counts})
 	return scrape

@@ -154,7 +154,7 @@ func TestMetrics(t *testing.T) {
 	if err != nil || got.String() != string(want) {
 		t.Errorf("%v; run with -update and read the diff; got\n%s", err, got.String())
 	}
-	problems, err := testutil.GatherAndLint(Metrics(o, counted{}))
+	problems, err := testutil.GatherAndLint(metrics(o, counted{}))
 	if err != nil || len(problems) > 0 {
 		t.Errorf("the metrics are not well-formed: %v, %+v", err, problems)
 	}

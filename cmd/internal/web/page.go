@@ -27,7 +27,7 @@ type PageSource struct {
 	// Events and Measurements return what is new in the event log since their last call. They are called at most once a
 	// second, and can be nil.
 	Events, Measurements func() ([]eventlog.Event, error)
-	// Risk has the data at risk of the last hour, by the clock of package uptime. It can be nil.
+	// Risk has the data at risk of the last hour, by the clock of package linux. It can be nil.
 	Risk *trend.RecentRPO
 }
 

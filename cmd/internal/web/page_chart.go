@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/status"
 	"mars/cluster/status/trend"
+	"mars/internal/format/wording"
 )
 
 // chart is a curve of the last hour, or of the last ten minutes.
@@ -43,9 +43,9 @@ func newCharts(t *trend.Trend, resources []string, until time.Time) []chart {
 		from := until.Add(-time.Duration(len(writes)) * step)
 		return []chart{
 			newChart("Application writes", writes, from, until, 1<<20, func(v float64) string {
-				return status.SizeText(int64(v)) + "/s"
+				return wording.SizeText(int64(v)) + "/s"
 			}),
-			newChart("Largest lag", lag, from, until, 1, status.SpanText),
+			newChart("Largest lag", lag, from, until, 1, wording.SpanText),
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/conf"
+	"mars/internal/format/wording"
 )
 
 // answers reports whether the links of a node are current.
@@ -40,14 +41,14 @@ func operationTable(sum *status.Summary) *table {
 func poolTable(sum *status.Summary) *table {
 	t := newTable("Pools", "Pool", "Node", "Kind", "Disks", "Space for disks", "Labels")
 	for _, p := range sum.Pools {
-		space := plain(status.SizeText(p.FreeBytes) + " of " + status.SizeText(p.LimitBytes) + " free")
+		space := plain(wording.SizeText(p.FreeBytes) + " of " + wording.SizeText(p.LimitBytes) + " free")
 		switch {
 		case !answers(sum, p.Host):
 			space = cell{Text: "unknown", Badge: unknown}
 		case p.Problem != "":
 			space = cell{Text: "broken", Note: p.Problem, Badge: critical}
 		case p.BackingBytes < p.FreeBytes:
-			space.Note = "its storage has only " + status.SizeText(p.BackingBytes)
+			space.Note = "its storage has only " + wording.SizeText(p.BackingBytes)
 		}
 		t.add(row{Name: p.Name}, nodeCell(sum, p.Host), plain(p.Kind), plain(strconv.Itoa(p.Disks)), space, plain(conf.PoolLabelText(p.Labels)))
 	}
@@ -122,7 +123,7 @@ func snapshotTable(sum *status.Summary) *table {
 			kinds = append(kinds, "temporary")
 		}
 		t.add(rowOf(s.Resource, ""), cell{Text: s.Name, Note: strings.Join(kinds, ", ")}, plain(s.Host),
-			plain(s.Exact.Local().Format("2006-01-02 15:04")), plain(status.SizeText(s.UsedBytes)),
+			plain(s.Exact.Local().Format("2006-01-02 15:04")), plain(wording.SizeText(s.UsedBytes)),
 			cell{Text: s.State, Note: s.Problem, Badge: snapshotRestorePoints[s.State]})
 	}
 	return t

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 )
 
 // site is a group of nodes whose pools have the same label site.
@@ -190,7 +191,7 @@ func newBox(n status.NodeSummary, r *role, m badges) box {
 		b.Away = true
 		b.Badge = worst(b.Badge, warning)
 		if n.NewsAge != nil {
-			b.State += " for " + status.AgeText(*n.NewsAge)
+			b.State += " for " + wording.AgeText(*n.NewsAge)
 		}
 		if n.Drained && !b.Primary {
 			b.State, b.Badge = "drained, "+b.State, absent
@@ -206,7 +207,7 @@ func newBox(n status.NodeSummary, r *role, m badges) box {
 		b.Space = n.SpaceBound() + " free for logs"
 	case n.RestSpace != nil && n.TotalSpace != nil && *n.TotalSpace > 0:
 		b.HasBar = true
-		b.Space = status.SizeText(*n.RestSpace) + " free for logs"
+		b.Space = wording.SizeText(*n.RestSpace) + " free for logs"
 		b.Used = int(100 - 100*float64(*n.RestSpace)/float64(*n.TotalSpace))
 	}
 	return b

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/input"
+	"mars/internal/format/wording"
 	"mars/internal/storage/timeline"
 )
 
@@ -47,7 +48,7 @@ func newPITR(resource string, line timeline.Timeline, now time.Time) *pitr {
 		most = max(most, b.Written)
 	}
 	perSecond := func(n int64) string {
-		return status.SizeText(int64(float64(n)/buckets[0].To.Sub(buckets[0].From).Seconds())) + "/s"
+		return wording.SizeText(int64(float64(n)/buckets[0].To.Sub(buckets[0].From).Seconds())) + "/s"
 	}
 	p := &pitr{Most: "up to " + perSecond(most), From: text(buckets[0].From)}
 	for _, b := range buckets {

@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/status/trend"
+	"mars/internal/format/wording"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/linux"
 	"mars/internal/sys/lists"
@@ -129,10 +130,10 @@ func newRiskChart(curves []riskCurve, now time.Time) riskChart {
 		chart.From = c.from.Local().Format("Jan 2, 15:04")
 	}
 	if c.target > 0 {
-		chart.Label = "RPO target: " + status.AgeText(c.target.Seconds())
+		chart.Label = "RPO target: " + wording.AgeText(c.target.Seconds())
 	}
 	if chart.Peak > 0 {
-		chart.Detail = "up to " + status.AgeText(math.Ceil(chart.Peak.Seconds()))
+		chart.Detail = "up to " + wording.AgeText(math.Ceil(chart.Peak.Seconds()))
 	} else if chart.Outside != "" {
 		chart.Detail = "at times without a reachable copy"
 	}

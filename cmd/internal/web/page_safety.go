@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 )
 
@@ -88,7 +89,7 @@ func replicaNote(sum *status.Summary, r status.ResourceSummary, m badges) string
 }
 
 func sizeCell(r status.ResourceSummary) cell {
-	c, writes := plain(status.SizeText(r.SizeBytes)), int64(0)
+	c, writes := plain(wording.SizeText(r.SizeBytes)), int64(0)
 	for _, member := range r.Members {
 		if member.Primary && member.State != nil {
 			writes += member.State.WriteRate

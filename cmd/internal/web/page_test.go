@@ -17,6 +17,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/status/trend"
+	"mars/internal/format/wording"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/vfs"
 )
@@ -240,7 +241,7 @@ func TestPageLabels(t *testing.T) {
 }
 
 func TestChart(t *testing.T) {
-	c := newChart("Lag", []float64{0, 4, -1, 2, 2}, time.Time{}, time.Time{}, 1, status.SpanText)
+	c := newChart("Lag", []float64{0, 4, -1, 2, 2}, time.Time{}, time.Time{}, 1, wording.SpanText)
 	if c.Most != "up to 4.0 s" || c.Width != 4 || c.Line != "M0 40.0L1 2.0M3 21.0L4 21.0" || c.Area != "M0 40.0L1 2.0V40 H0 ZM3 21.0L4 21.0V40 H3 Z" {
 		t.Errorf("the chart is %+v", c)
 	}
@@ -303,7 +304,7 @@ func TestPageIsShared(t *testing.T) {
 func TestPageNamesDelay(t *testing.T) {
 	rest, lag := int64(4096), 590.0
 	state := &status.ReplicaState{ReplicationState: "Replaying", DiskState: "OutDated", ReplayDelay: 600}
-	if got := stateText(status.MemberSummary{State: state, Rest: &rest, Lag: &lag}); !strings.HasSuffix(got, "behind, delayed by "+status.SpanText(600)) {
+	if got := stateText(status.MemberSummary{State: state, Rest: &rest, Lag: &lag}); !strings.HasSuffix(got, "behind, delayed by "+wording.SpanText(600)) {
 		t.Errorf("the state is %q, want its lag and its delay", got)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"mars/cluster/status"
 	"mars/cluster/status/trend"
 	"mars/internal/format/redact"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 )
 
@@ -183,7 +184,7 @@ func (v *view) headline(sum *status.Summary) {
 	}
 	v.Subtitle = plural(len(sum.Resources), "resource") + " on " + plural(len(sum.Nodes), "node")
 	if v.Resource != "" && v.known() {
-		v.Subtitle = status.SizeText(sum.Resources[0].SizeBytes)
+		v.Subtitle = wording.SizeText(sum.Resources[0].SizeBytes)
 	}
 }
 
@@ -247,7 +248,7 @@ func newProblem(p status.Problem, parts ...status.Problem) problem {
 		out.All = lists.Map(p.Resources, func(res string) resourceLink { return resourceLink{status.Printable(res), res} })
 	}
 	if p.Since != nil {
-		out.Since = status.AgeText(*p.Since)
+		out.Since = wording.AgeText(*p.Since)
 	}
 	return out
 }
@@ -260,7 +261,7 @@ func rateText(n int64) string {
 	if n <= 0 {
 		return ""
 	}
-	return status.SizeText(n) + "/s"
+	return wording.SizeText(n) + "/s"
 }
 
 // newReplica describes a member in a few words.
@@ -272,7 +273,7 @@ func newReplica(r status.ResourceSummary, member status.MemberSummary, m badges)
 		out.State, out.Badge = "never seen", worst(out.Badge, warning)
 		return out
 	case member.Silent || st == nil:
-		out.State, out.Badge = "unreachable for "+status.AgeText(*member.NewsAge), worst(out.Badge, warning)
+		out.State, out.Badge = "unreachable for "+wording.AgeText(*member.NewsAge), worst(out.Badge, warning)
 		return out
 	}
 	var rates []string
@@ -306,11 +307,11 @@ func stateText(m status.MemberSummary) string {
 	var words []string
 	switch {
 	case st.Syncs() && st.Lacks != "":
-		return "copies " + status.Printable(st.Lacks) + ", " + status.SizeText(st.Sync.Rest) + " left"
+		return "copies " + status.Printable(st.Lacks) + ", " + wording.SizeText(st.Sync.Rest) + " left"
 	case st.Syncs():
 		words = append(words, fmt.Sprintf("syncing %.0f %%", 100*st.Sync.Progress()))
 		if st.Sync.Remaining != nil {
-			words = append(words, status.AgeText(*st.Sync.Remaining)+" left")
+			words = append(words, wording.AgeText(*st.Sync.Remaining)+" left")
 		}
 		return strings.Join(words, ", ")
 	case plainState(st.ReplicationState) != "":
@@ -322,16 +323,16 @@ func stateText(m status.MemberSummary) string {
 		words = append(words, "lacks "+status.Printable(st.Lacks))
 	}
 	if m.Rest != nil && *m.Rest > 0 {
-		behind := status.SizeText(*m.Rest)
+		behind := wording.SizeText(*m.Rest)
 		if m.Lag != nil && *m.Lag >= 0.1 {
-			behind = status.AgeText(*m.Lag)
+			behind = wording.AgeText(*m.Lag)
 		}
 		words = append(words, behind+" behind")
 	} else if m.Lag != nil && *m.Lag > 0 { // it lacks writes that are in no log
-		words = append(words, status.AgeText(*m.Lag)+" behind")
+		words = append(words, wording.AgeText(*m.Lag)+" behind")
 	}
 	if st.ReplayDelay > 0 && m.Rest != nil && *m.Rest > 0 {
-		words = append(words, "delayed by "+status.SpanText(st.ReplayDelay))
+		words = append(words, "delayed by "+wording.SpanText(st.ReplayDelay))
 	}
 	if len(words) == 0 {
 		return upToDate
@@ -374,7 +375,7 @@ var volumeBadges = map[string]badge{
 
 func newVolumeRows(list []status.VolumeReport) (rows []volumeRow) {
 	for _, v := range list {
-		rows = append(rows, volumeRow{Name: status.Printable(v.DeviceName), Size: status.SizeText(v.SizeBytes),
+		rows = append(rows, volumeRow{Name: status.Printable(v.DeviceName), Size: wording.SizeText(v.SizeBytes),
 			Host: status.Printable(v.Host),
 			Disk: status.Printable(v.Disk), State: status.Printable(v.StateText()), Badge: volumeBadges[v.State]})
 	}

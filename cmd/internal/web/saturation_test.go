@@ -18,7 +18,7 @@ mars_network_saturated_bytes_per_second{peer="b"} 2000
 # TYPE mars_network_saturated_loss_ratio gauge
 mars_network_saturated_loss_ratio{peer="b"} 0.004
 `
-	err := testutil.GatherAndCompare(Metrics(&status.Overview{Node: node}, counted{}), strings.NewReader(want),
+	err := testutil.GatherAndCompare(metrics(&status.Overview{Node: node}, counted{}), strings.NewReader(want),
 		"mars_network_saturated_bytes_per_second", "mars_network_saturated_loss_ratio")
 	if err != nil {
 		t.Error(err)

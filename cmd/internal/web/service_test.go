@@ -41,7 +41,7 @@ mars_service_unchecked_members{resource="r0"} 1
 mars_service_unfit_members{resource="r0"} 1
 mars_service_unfit_members{resource="r1"} 0
 `
-	err := testutil.GatherAndCompare(Metrics(o, counted{}), strings.NewReader(want), "mars_service_running",
+	err := testutil.GatherAndCompare(metrics(o, counted{}), strings.NewReader(want), "mars_service_running",
 		"mars_service_unchecked_members", "mars_service_unfit_members")
 	if err != nil {
 		t.Error(err)

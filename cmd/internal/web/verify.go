@@ -3,6 +3,7 @@ package web
 import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // The metrics of scrubs (marsadm verify). Each member reports all copies, because the results are in the tree.
@@ -57,7 +58,7 @@ func newVerified(r *schema.VerifyReport) *verified {
 	for _, c := range r.Copies {
 		p := proof{Host: status.Printable(c.Host), Badge: fine, Outcome: status.Printable(c.Text), Age: "never verified"}
 		if c.EqualAge != nil {
-			p.Age = "verified " + schema.Days(*c.EqualAge, status.SpanText) + " ago"
+			p.Age = "verified " + schema.Days(*c.EqualAge, wording.SpanText) + " ago"
 		}
 		switch {
 		case c.Defect != nil:

@@ -11,13 +11,13 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/ops"
 	jobs "mars/cluster/model/job"
 	"mars/cluster/model/policy"
 	"mars/cluster/model/pool"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/setting"
+	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
 	"mars/internal/storage/archive"
@@ -243,7 +243,7 @@ func archiveVerb(ctx context.Context, s *session, args []string) (err error) {
 		return ops.MakeArchiveKey(s.Session, args[1])
 	}
 	s.liftTimeout()
-	return s.onResource(ctx, verb{anyResource: true, unlimited: true, all: ops.Archived, each: expert(ops.AwaitArchive)}, args[1])
+	return s.onResource(ctx, verb{anyResource: true, unlimited: true, all: ops.Archived, each: call(ops.AwaitArchive)}, args[1])
 }
 
 // openedReport is a volume in `archive open --json`.
@@ -269,15 +269,17 @@ func (j *job) openArchive(ctx context.Context, src ops.RestoreSource) (err error
 			return nil
 		}
 		return ops.OpenArchive(ctx, j.Session, p, optWritable.of(j), func(list []ops.OpenedArchive) error {
-			volumes := lists.Map(list, func(o ops.OpenedArchive) admin.SnapshotVolume {
-				return admin.SnapshotVolume{Name: o.Volume, Device: o.Device, Socket: o.Socket, URI: "nbd+unix:///?socket=" + (&url.URL{Path: o.Socket}).EscapedPath()}
+			volumes := lists.Map(list, func(o ops.OpenedArchive) status.SnapshotVolumeReport {
+				return status.SnapshotVolumeReport{Name: o.Volume, Device: o.Device, Socket: o.Socket, URI: "nbd+unix:///?socket=" + (&url.URL{Path: o.Socket}).EscapedPath()}
 			})
 			j.Reached(p.At.String())
 			j.record(func(d *resultDocument) {
-				d.Opened = lists.Map(volumes, func(v admin.SnapshotVolume) openedReport { return openedReport{v.Name, v.Device, v.Socket, v.URI} })
+				d.Opened = lists.Map(volumes, func(v status.SnapshotVolumeReport) openedReport {
+					return openedReport{v.Name, v.Device, v.Socket, v.URI}
+				})
 			})
 			first := volumes[0]
-			env := snapshotEnv(admin.Snapshot{Position: p.At.String(), Device: first.Device, Socket: first.Socket, URI: first.URI, Volumes: volumes[1:]})
+			env := snapshotEnv(status.SnapshotReport{Position: p.At.String(), Device: first.Device, Socket: first.Socket, URI: first.URI, Volumes: volumes[1:]})
 			if program == "" {
 				j.print("%s\n", strings.Join(lists.Filter(env, func(line string) bool { return !strings.HasSuffix(line, "=") }), "\n"))
 				if j.result != nil { // a script needs the devices while they exist

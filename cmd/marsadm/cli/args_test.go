@@ -144,12 +144,12 @@ func TestParseSize(t *testing.T) {
 	for s, want := range map[string]int64{
 		"4096": 4096, "64M": 64 << 20, "1G": 1 << 30, "2T": 2 << 40, "1P": 1 << 50, "4K": 4096, "4096k": 4096000, "512m": 512e6, "0": 0, "4 K": 4096, "4KB": 4096, "1.5G": 3 << 29,
 	} {
-		if got, err := ParseSize(s); err != nil || got != want {
+		if got, err := parseSize(s); err != nil || got != want {
 			t.Errorf("ParseSize(%s) = %d, %v, want %d", s, got, err, want)
 		}
 	}
 	for _, s := range []string{"", "M", "-4096", "+4096", "4097", "1k", "4kb", "0x1000", "9999999P", "9223372036854775807", "1e6"} {
-		if got, err := ParseSize(s); err == nil {
+		if got, err := parseSize(s); err == nil {
 			t.Errorf("ParseSize(%q) = %d, want an error", s, got)
 		}
 	}
@@ -159,7 +159,7 @@ func FuzzParseSize(f *testing.F) {
 	f.Add("64M")
 	f.Add("99999999999999999P")
 	f.Fuzz(func(t *testing.T, s string) {
-		if n, err := ParseSize(s); err == nil && (n < 0 || n%rules.PageSize != 0) {
+		if n, err := parseSize(s); err == nil && (n < 0 || n%rules.PageSize != 0) {
 			t.Fatalf("ParseSize(%q) = %d, want an error or whole pages", s, n)
 		}
 	})

@@ -5,7 +5,8 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/cluster/model/setting"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
@@ -48,12 +49,12 @@ func autoFailoverVerbs() []verb {
 }
 
 func setAutoFailover(ctx context.Context, j *job, sw schema.FailoverSwitch) error {
-	o := admin.AutoFailoverOptions{Options: j.options(), Switch: string(sw),
-		MaxLoss: optMaxLoss.ifGiven(j), After: optAfter.ifGiven(j), DropAfter: optDropAfter.ifGiven(j), MinCopies: optMinCopies.ifGiven(j)}
+	wanted := rules.FailoverChange{Switch: sw, MaxLoss: optMaxLoss.ifGiven(j), After: optAfter.ifGiven(j),
+		DropAfter: optDropAfter.ifGiven(j), MinCopies: optMinCopies.ifGiven(j)}
 	if optStandbys.of(j) == "all" {
-		o.To = []string{}
+		wanted.To = []string{}
 	} else if optStandbys.given(j) {
-		o.To = input.List(optStandbys.of(j))
+		wanted.To = input.List(optStandbys.of(j))
 	}
-	return errorOf(j.client().SetAutoFailover(ctx, string(j.Res), o))
+	return ops.SetAutoFailover(ctx, j.Session, wanted)
 }

@@ -8,9 +8,9 @@ import (
 	"os/exec"
 	"strings"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/ops"
 	"mars/cluster/model/refusal"
+	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
 	"mars/internal/storage/timeline"
@@ -107,12 +107,11 @@ func (j *job) bisectRange(ctx context.Context) (line timeline.Timeline, from, to
 // testPlace runs the command on a snapshot of a place, and prints its verdict after a label.
 func (j *job) testPlace(ctx context.Context, name string, at timeline.Place, label string) (timeline.Verdict, error) {
 	code := 0
-	_, err := j.client().WithSnapshot(ctx, string(j.Res), admin.SnapshotOptions{Options: j.options(), Writable: true, At: at.At.String()},
-		func(ctx context.Context, s admin.Snapshot) (err error) {
-			code, err = j.runCommand(ctx, name, snapshotEnv(s)...)
-			return err
-		})
-	if admin.CodeOf(err) == admin.CodeSalvaged { // the search is for damaged data
+	err := j.useSnapshot(ctx, ops.SnapshotOptions{Writable: true, At: at.At.String()}, func(s status.SnapshotReport) (err error) {
+		code, err = j.runCommand(ctx, name, snapshotEnv(s)...)
+		return err
+	})
+	if refusal.CodeOf(err) == refusal.Salvaged { // the search is for damaged data
 		j.Warn("%v", err)
 		err = nil
 	}

@@ -17,8 +17,8 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This part of the package writes the support bundle: an archive with the state of a node, which its administrator can give to a
-// stranger.
+// The code in bundle*.go writes the support bundle: an archive with the state of a node, which its administrator can
+// give to a stranger.
 //
 // # Guarantees
 //

@@ -123,7 +123,7 @@ func (k *checker) resource(c *status.Context) {
 	r := c.Report(c.Host)
 	if r.Kind != "member" {
 		k.addFindings(slices.DeleteFunc(c.Findings(r), func(f status.Finding) bool {
-			return f.Name != "no-living-copy" && !status.IsAboutAttachment(f.Name)
+			return !f.Is(status.CondNoLivingCopy) && !status.IsAboutAttachment(f.Name)
 		}), nil)
 		return
 	}

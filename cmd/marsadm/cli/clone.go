@@ -4,7 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
+	"mars/cluster/model/pool"
 	"mars/cluster/model/refusal"
 	"mars/internal/format/input"
 )
@@ -25,18 +26,20 @@ func cloneVerbs() []verb {
 }
 
 func clone(ctx context.Context, j *job) error {
-	o := admin.CloneOptions{Options: j.options(), At: optAt.of(j), Copies: optCopies.of(j), Pool: optPool.of(j), Spread: optSpread.of(j)}
+	request := pool.Request{Copies: optCopies.of(j), Pool: optPool.of(j), Spread: optSpread.of(j)}
 	if optOn.given(j) {
-		o.Nodes = input.List(optOn.of(j))
+		request.Nodes = input.List(optOn.of(j))
 	}
 	switch {
-	case optCopies.given(j) && o.Copies < 1:
+	case optCopies.given(j) && request.Copies < 1:
 		return refusal.Usage("clone: --copies is 1 or more")
-	case slices.Contains(o.Nodes, ""):
+	case slices.Contains(request.Nodes, ""):
 		return refusal.Usage("clone: --on has an empty name")
 	}
 	j.liftTimeout()
-	_, err := j.client().Clone(ctx, string(j.Res), j.args[0], o)
+	ctx, cancel := j.deadline(ctx)
+	defer cancel()
+	err := ops.Clone(ctx, j.Session, j.args[0], optAt.of(j), request)
 	if refusal.IsFinished(err) {
 		j.recordState(j.args[0])
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/ops"
 	"mars/cluster/model/refusal"
 	"mars/internal/format/redact"
@@ -86,13 +85,8 @@ func (s *session) addressOf(args []string) string {
 	return optHostIP.of(s)[args[0]]
 }
 
-// clusterOptions returns the options with the address of this host.
-func (s *session) clusterOptions() admin.ClusterOptions {
-	return admin.ClusterOptions{Options: s.options(), Address: cmp.Or(optIP.of(s), optHostIP.of(s)[s.Host])}
-}
-
 func createCluster(ctx context.Context, s *session, _ []string) error {
-	return errorOf(s.client().CreateCluster(ctx, s.clusterOptions()))
+	return ops.CreateCluster(ctx, s.Session, s.ownAddress(), false)
 }
 
 // checkNoToken refuses a token among the words, whose beginning the error for a wrong name would show.
@@ -104,18 +98,20 @@ func checkNoToken(_ *session, args []string) error {
 }
 
 func joinCluster(ctx context.Context, s *session, args []string) error {
-	o := s.clusterOptions()
-	o.PeerAddress, o.Token = s.addressOf(args), optToken.of(s)
-	if optToken.given(s) && o.Token == "" {
+	token := optToken.of(s)
+	if optToken.given(s) && token == "" {
 		return refusal.Usage("--token is empty")
 	}
-	return errorOf(s.client().JoinCluster(ctx, args[0], o))
+	return ops.JoinCluster(ctx, s.Session, args[0], s.addressOf(args), s.ownAddress(), token)
 }
 
 func leaveCluster(ctx context.Context, s *session, _ []string) error {
-	return errorOf(s.client().LeaveCluster(ctx, s.options()))
+	return ops.LeaveCluster(ctx, s.Session)
 }
 
 func setHostIP(ctx context.Context, s *session, args []string) error {
 	return ops.SetHostIP(ctx, s.Session, args[0], s.addressOf(args))
 }
+
+// ownAddress returns the address that the options give to this host; "" if they give none.
+func (s *session) ownAddress() string { return cmp.Or(optIP.of(s), optHostIP.of(s)[s.Host]) }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"strings"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/ops"
 	"mars/cluster/command/rules"
 	"mars/cluster/model/refusal"
@@ -43,7 +42,7 @@ func dataVerbs() []verb {
 			"replica is wrong unless the disks are equal. invalidate --full repairs it. If the replica has snapshots, " +
 			"the command needs consent (--yes).",
 		example: "marsadm fake-sync r0",
-		res:     oneRes, each: expert(ops.FakeSync),
+		res:     oneRes, each: call(ops.FakeSync),
 	}, setVerb(setting.Replay, setReplay, verb{
 		help: "continue replay at the start of log NR (for experts)",
 		about: "For experts. The resource must be down. Moving forward skips logs and needs --force, because the " +
@@ -81,7 +80,7 @@ func invalidate(ctx context.Context, j *job) error {
 	if optSkipLog.of(j) && !optFull.of(j) {
 		return ops.SkipLog(ctx, j.Session)
 	}
-	return errorOf(j.client().Invalidate(ctx, string(j.Res), admin.InvalidateOptions{Options: j.options(), Full: optFull.of(j)}))
+	return ops.Invalidate(ctx, j.Session, optFull.of(j))
 }
 
 func setReplay(ctx context.Context, j *job, n int) error {
@@ -89,19 +88,19 @@ func setReplay(ctx context.Context, j *job, n int) error {
 }
 
 func resize(ctx context.Context, j *job) (err error) {
-	o := admin.ResizeOptions{Options: j.options(), Volume: j.volume, KeepContent: optKeepContent.of(j)}
+	var size int64
 	if len(j.args) > 0 {
-		if o.Size, err = j.newSize(ctx, j.args[0]); err != nil {
+		if size, err = j.newSize(ctx, j.args[0]); err != nil {
 			return err
 		}
 	}
-	return errorOf(j.client().Resize(ctx, string(j.Res), o))
+	return ops.ResizePooled(ctx, j.Session, j.volume, size, optKeepContent.of(j))
 }
 
 // newSize reads the word SIZE or +SIZE of resize.
 func (j *job) newSize(ctx context.Context, word string) (int64, error) {
 	word, relative := strings.CutPrefix(word, "+")
-	size, err := ParseSize(word)
+	size, err := parseSize(word)
 	switch {
 	case err != nil:
 		return 0, refusal.Usage("%v", err)

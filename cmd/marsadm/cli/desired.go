@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
 	"mars/cluster/command/rules"
 	"mars/cluster/model/desired"
 	"mars/cluster/model/refusal"
@@ -107,7 +107,7 @@ func apply(ctx context.Context, s *session, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.recordDifferences(s.client().Apply(ctx, file, s.options())); err != nil {
+	if err := s.recordDifferences(ops.Apply(ctx, s.Session, file)); err != nil {
 		return fileError{err}
 	}
 	return awaitPolicies(ctx, s, file)
@@ -115,18 +115,20 @@ func apply(ctx context.Context, s *session, args []string) error {
 
 // awaitPolicies carries out --wait, and records the settings that are not satisfied for --json.
 func awaitPolicies(ctx context.Context, s *session, file []byte) error {
-	o := s.options()
-	o.NoWait = !optWait.of(s)
-	if s.DryRun || (o.NoWait && !s.opt.json) {
+	waiting := *s.Session
+	waiting.NoWait = !optWait.of(s)
+	if s.DryRun || (waiting.NoWait && !s.opt.json) {
 		return nil
 	}
-	unmet, err := s.client().AwaitWishes(ctx, file, o)
+	ctx, cancel := s.deadline(ctx)
+	defer cancel()
+	unmet, err := ops.AwaitPolicies(ctx, &waiting, file)
 	s.record(func(d *resultDocument) { d.UnmetWishes = unmet })
 	return err
 }
 
-func export(ctx context.Context, s *session, _ []string) error {
-	file, err := s.client().Export(ctx)
+func export(_ context.Context, s *session, _ []string) error {
+	file, err := ops.ExportDesired(s.Session)
 	if err == nil {
 		s.print("%s", file)
 	}
@@ -139,11 +141,10 @@ func restoreAll(ctx context.Context, s *session, args []string) error {
 	}
 	s.Host = s.opt.host
 	s.liftTimeout()
-	o := admin.RestoreAllOptions{Options: s.options(), KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
-		Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s), StartServices: optStartServices.of(s)}
-	o.Rehearsal = optRehearsal.of(s)
+	source := ops.RestoreSource{Name: args[0], KeyFile: optKey.of(s), CredentialsFile: optCredentials.of(s),
+		Resource: optResource.of(s), At: optAt.of(s), StoredBefore: optStoredBefore.of(s), Drill: optRehearsal.of(s)}
 	v := verb{max: 1, mounted: true, unlimited: true, run: func(ctx context.Context, s *session, _ []string) error {
-		return s.recordDifferences(s.client().RestoreAll(ctx, args[0], o))
+		return s.recordDifferences(ops.RestoreAll(ctx, s.Session, source, optStartServices.of(s)))
 	}}
 	v.name = s.Command
 	return s.start(ctx, &v, args)
@@ -158,14 +159,16 @@ type differenceReport struct {
 	Failed   bool   `json:"failed"`
 }
 
-func (s *session) recordDifferences(result admin.ApplyResult, err error) error {
+func (s *session) recordDifferences(outcomes []ops.ApplyOutcome, err error) error {
 	s.record(func(d *resultDocument) {
-		for _, x := range result.Differences {
-			r := d.of(x.Resource)
-			d.Differences = append(d.Differences, differenceReport(x))
-			r.OK = !x.Failed
-			r.Changed = !x.Failed
+		for _, one := range outcomes {
+			for _, x := range one.Differences {
+				r := d.of(one.Resource)
+				d.Differences = append(d.Differences, differenceReport{one.Resource, x.Key, x.From, x.To, one.Failed()})
+				r.OK = !one.Failed()
+				r.Changed = !one.Failed()
+			}
 		}
 	})
-	return err
+	return s.Named(err)
 }

@@ -122,7 +122,7 @@ func (s *session) printEvents(ctx context.Context, events []eventlog.Event, miss
 	if !p.all {
 		events = eventlog.Fold(slices.DeleteFunc(events, func(e eventlog.Event) bool { return e.Routine && e.Result != eventlog.Failed }))
 	}
-	layout := eventLayout{Zone: s.env.Now().Location(), NodeWidth: NodeWidth(s.Tree, events), AllResources: p.all}
+	layout := eventLayout{Zone: s.env.Now().Location(), NodeWidth: nodeWidth(s.Tree, events), AllResources: p.all}
 	for _, e := range events {
 		p.b.WriteString(layout.Head(e) + p.paint(eventColour(e), printable(layout.Text(e))) + "\n")
 	}

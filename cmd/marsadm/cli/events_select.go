@@ -7,7 +7,8 @@ import (
 	"mars/internal/storage/eventlog"
 )
 
-// This part of the package selects and words the events for marsadm events, and finds the nodes whose events may be missing.
+// The code in events*.go selects and words the events for marsadm events, and finds the nodes whose events may be
+// missing.
 
 // eventSelection is what the user has asked for.
 type eventSelection struct {

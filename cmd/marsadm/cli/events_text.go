@@ -10,6 +10,7 @@ import (
 	"mars/internal/format/input"
 	"mars/internal/format/wording"
 	"mars/internal/storage/eventlog"
+	"mars/symlinktree"
 )
 
 const (
@@ -25,8 +26,8 @@ type eventLayout struct {
 	AllResources bool
 }
 
-// NodeWidth returns the length of the longest name among the nodes of the cluster and of the events.
-func NodeWidth(t status.Tree, events []eventlog.Event) (width int) {
+// nodeWidth returns the length of the longest name among the nodes of the cluster and of the events.
+func nodeWidth(t symlinktree.Reader, events []eventlog.Event) (width int) {
 	for _, host := range status.Hosts(t) {
 		width = max(width, len(host))
 	}
@@ -60,7 +61,7 @@ func (l eventLayout) Text(e eventlog.Event) string {
 		}
 		text = wording.Names(e.Resources, named) + ": " + text
 	}
-	if e.Kind == eventlog.Problem && e.Severity != "" && e.Condition != "sync-running" { // status warns of a sync, but it is routine
+	if e.Kind == eventlog.Problem && e.Severity != "" && e.Condition != status.CondSyncRunning.Name { // status warns of a sync, but it is routine
 		text = e.Severity + " " + text
 	}
 	if e.Kind == eventlog.Drill {

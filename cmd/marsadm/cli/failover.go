@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/sys/lists"
@@ -74,13 +75,13 @@ func runFailover(ctx context.Context, s *session, args []string) error {
 	if err := hooks("pre", list...); err != nil {
 		return err
 	}
-	o := admin.FailoverOptions{Options: s.options(), AdmitClients: optAdmitClients.of(s), MaxLoss: optMaxLoss.ifGiven(s)}
-	result, err := s.client().Failover(ctx, list, o)
+	o := ops.FailoverOptions{AdmitClients: optAdmitClients.of(s), MaxLoss: optMaxLoss.ifGiven(s)}
+	outcomes, err := ops.Failover(ctx, s.Session, list, o)
 	if s.result != nil {
-		s.result.Failover = failoverJSON(result.Resources)
+		s.result.Failover = failoverJSON(outcomes)
 	}
 	if err != nil && args[0] == "all" {
-		suggestFrom(s, result.Resources, err)
+		suggestFrom(s, outcomes, err)
 	}
 	if err != nil {
 		return err
@@ -93,10 +94,10 @@ func runFailover(ctx context.Context, s *session, args []string) error {
 
 // suggestFrom suggests --from in the hints about resources with a reachable primary, if the primaries of other
 // resources are unreachable.
-func suggestFrom(s *session, reports []admin.FailoverReport, err error) {
+func suggestFrom(s *session, outcomes []ops.FailoverOutcome, err error) {
 	c := s.Status()
 	silent := lists.Filter(status.Hosts(c.Tree), func(node string) bool {
-		return c.Silent(node) && slices.ContainsFunc(reports, func(r admin.FailoverReport) bool { return r.OldPrimary == node })
+		return c.Silent(node) && slices.ContainsFunc(outcomes, func(o ops.FailoverOutcome) bool { return o.Old == node })
 	})
 	for _, one := range refusal.Split(err) {
 		refused, ok := errors.AsType[*refusal.Error](one)
@@ -110,7 +111,7 @@ func suggestFrom(s *session, reports []admin.FailoverReport, err error) {
 type failoverReport struct {
 	Resource       string       `json:"resource"`
 	OldPrimary     string       `json:"old_primary"`
-	Method         admin.Method `json:"method"`
+	Method         rules.Method `json:"method"`
 	Done           bool         `json:"done"`
 	FlushBlocks    bool         `json:"flush_blocks"`
 	LostBytes      int64        `json:"lost_bytes"`
@@ -122,14 +123,25 @@ type failoverReport struct {
 	KeptStateAge   float64      `json:"kept_state_age_seconds,omitempty"`
 }
 
-func failoverJSON(reports []admin.FailoverReport) (list []failoverReport) {
-	for _, r := range reports {
-		e := failoverReport{r.Resource, r.OldPrimary, r.Method, r.Done, r.FlushBlocks, r.LostBytes, nil,
-			r.Silence.Seconds(), append([]string{}, r.Unknown...), r.KeepsConfirmed, r.LostVolumes, r.KeptStateAge.Seconds()}
-		if seconds := r.LostTime.Seconds(); seconds >= 0 {
-			e.LostSeconds = &seconds
+func failoverJSON(outcomes []ops.FailoverOutcome) (list []failoverReport) {
+	for _, o := range outcomes {
+		report := failoverReport{
+			Resource: string(o.Res), OldPrimary: o.Old, Method: o.Method, Done: o.Done, FlushBlocks: o.FlushBlocks,
+			LostBytes: o.Lost, LostSeconds: lostSeconds(o.Failover), LostVolumes: rules.VolumeNames(o.Lacks),
+			Silence: o.Silence.Seconds(), Unknown: append([]string{}, o.Unknown...), KeepsConfirmed: o.KeepsConfirmed,
 		}
-		list = append(list, e)
+		if o.PreResync != nil {
+			report.KeptStateAge = o.PreResync.Age.Seconds()
+		}
+		list = append(list, report)
 	}
 	return list
+}
+
+// lostSeconds returns the time of the writes that a failover loses; nil if it is unknown.
+func lostSeconds(f rules.Failover) *float64 {
+	if f.KnownLostTime() < 0 {
+		return nil
+	}
+	return new(f.LostTime.Seconds())
 }

@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/model/refusal"
 	"mars/cmd/marsadm/macro"
+	"mars/internal/format/wording"
 )
 
 func help(_ context.Context, s *session, args []string) error {
@@ -98,7 +99,7 @@ func needsOf(v *verb) string {
 }
 
 // wrap breaks a text into lines.
-func wrap(indent, text string) string { return wrapAt(indent, text, indent, helpWidth) }
+func wrap(indent, text string) string { return wording.Wrap(indent, text, indent, helpWidth) }
 
 // helpLine adds a command or option and its help. A long usage gets a line of its own.
 func helpLine(b *strings.Builder, usage, help string) {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/command/rules"
 	"mars/cluster/status"
 	"mars/cluster/status/trend"
+	"mars/internal/format/wording"
 )
 
 func historyVerbs() []verb {
@@ -179,7 +180,7 @@ func (p *page) events(list []trend.Event, now time.Time) {
 		list = list[more:]
 	}
 	for _, e := range list {
-		text := strings.TrimSuffix(wrapAt("", e.Time.In(now.Location()).Format(timeFormat)+"  "+printable(e.Text),
+		text := strings.TrimSuffix(wording.Wrap("", e.Time.In(now.Location()).Format(timeFormat)+"  "+printable(e.Text),
 			strings.Repeat(" ", len(timeFormat)+2), p.columns()), "\n")
 		stamp := text[:len(timeFormat)]
 		p.b.WriteString(stamp + " " + p.paint(eventColours[e.Kind], text[len(timeFormat):]) + "\n")

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/change"
 	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/cluster/model/message"
 	"mars/cluster/status"
 	"mars/internal/format/input"
@@ -61,12 +61,12 @@ func maintenanceVerbs() []verb {
 		about: "Deletes only the logs of this host, or with --force also those of other hosts. It first prints " +
 			"their names and sizes.",
 		example: "marsadm log-purge-all r0",
-		res:     oneRes, anyResource: true, each: expert(ops.PurgeLogs),
+		res:     oneRes, anyResource: true, each: call(ops.PurgeLogs),
 	}, {
 		name: "err-purge-all", args: "RES",
 		help:    "delete the error messages of a resource",
 		example: "marsadm err-purge-all r0",
-		hidden:  true, res: oneRes, anyResource: true, each: expert(ops.PurgeErrors),
+		hidden:  true, res: oneRes, anyResource: true, each: call(ops.PurgeErrors),
 	}, {
 		name: "link-purge-all", args: "RES",
 		help:    "remove old tombstones",
@@ -80,7 +80,11 @@ func maintenanceVerbs() []verb {
 func cron(ctx context.Context, s *session, args []string) error {
 	s.ManyLogs, s.BigLog = optManyLogs.of(s), optBigLog.of(s)
 	s.KeepBackups, s.Stuck = optKeepBackups.of(s), optStuck.of(s)
-	return errorOf(s.client().Cron(ctx, admin.CronOptions{Options: s.options(), Resources: listOf(args), AutoClean: optAutoclean.of(s)}))
+	list, err := s.Resources(ctx, rules.Access{AnyResource: true}, listOf(args))
+	if err != nil {
+		return err
+	}
+	return ops.Cron(ctx, s.Session, list, optAutoclean.of(s))
 }
 
 func rotateLog(ctx context.Context, j *job) error {

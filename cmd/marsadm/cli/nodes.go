@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/cluster/model/refusal"
 	"mars/internal/format/input"
 	"mars/internal/sys/lists"
@@ -40,18 +41,33 @@ func nodeVerbs() []verb {
 	}}
 }
 
-func (s *session) nodeOptions() admin.NodeOptions {
-	return admin.NodeOptions{Options: s.options(), Live: optLive.of(s), MaxPause: optMaxPause.of(s)}
+func (s *session) nodeOptions() ops.NodeOptions {
+	return ops.NodeOptions{Live: optLive.of(s), MaxPause: optMaxPause.of(s)}
+}
+
+// onNodes runs a command for all resources of some nodes. The result is empty if the command was refused as a whole.
+func (s *session) onNodes(ctx context.Context, command, nodes string, o ops.NodeOptions, do func(*ops.NodeRun, context.Context) error) (
+	*ops.NodeRun, error,
+) {
+	title := command + " " + nodes
+	own := *s.Session // the run adapts its intervals
+	run, err := ops.BeginNodeRun(ctx, &own, title, nodes, o)
+	if err == nil {
+		err = do(run, ctx)
+	} else {
+		run = new(ops.NodeRun)
+	}
+	return run, refusal.Titled(s.Named(err), title)
 }
 
 func failoverFrom(ctx context.Context, s *session) error {
-	o := admin.NodeOptions{Options: s.options(), MaxLoss: optMaxLoss.ifGiven(s), AdmitClients: optAdmitClients.of(s)}
-	result, err := s.client().FailoverFrom(ctx, optFromNodes.of(s), o)
+	o := ops.NodeOptions{MaxLoss: optMaxLoss.ifGiven(s), AdmitClients: optAdmitClients.of(s)}
+	result, err := s.onNodes(ctx, "failover --from", optFromNodes.of(s), o, (*ops.NodeRun).Failover)
 	err = s.printRoles(result, err)
-	if slices.ContainsFunc(result.Resources, func(r admin.NodeReport) bool { return len(r.Unknown) > 0 && !r.KeepsConfirmed }) {
+	if slices.ContainsFunc(result.Rows, func(r ops.NodeRow) bool { return len(r.Unknown) > 0 && !r.KeepsConfirmed }) {
 		s.Inform("LOSS is the known part: the last writes of an unreachable node can be unknown")
 	}
-	if err == nil && s.DryRun && len(result.Resources) == 0 {
+	if err == nil && s.DryRun && len(result.Rows) == 0 {
 		s.Inform("no resource is primary on %s", strings.Join(result.Nodes, ", "))
 	} else if err == nil {
 		s.Done("no primary role is left on %s; after the repair: marsadm failback %s",
@@ -61,7 +77,7 @@ func failoverFrom(ctx context.Context, s *session) error {
 }
 
 func drain(ctx context.Context, s *session, args []string) error {
-	result, err := s.client().Drain(ctx, args[0], s.nodeOptions())
+	result, err := s.onNodes(ctx, "drain", args[0], s.nodeOptions(), (*ops.NodeRun).Drain)
 	if err = s.printRoles(result, err); err == nil {
 		s.Done("%s may be switched off; afterwards: marsadm failback %s", strings.Join(result.Nodes, ", "), input.ShellWord(args[0]))
 	} else if result.Nodes != nil {
@@ -71,9 +87,9 @@ func drain(ctx context.Context, s *session, args []string) error {
 }
 
 func failback(ctx context.Context, s *session, args []string) error {
-	result, err := s.client().Failback(ctx, args[0], s.nodeOptions())
+	result, err := s.onNodes(ctx, "failback", args[0], s.nodeOptions(), (*ops.NodeRun).Failback)
 	err = s.printRoles(result, err)
-	if slices.ContainsFunc(result.Resources, func(r admin.NodeReport) bool { return r.Done && r.LostBytes > 0 }) {
+	if slices.ContainsFunc(result.Rows, func(r ops.NodeRow) bool { return r.Done && r.Lost > 0 }) {
 		s.Inform("each node has saved its lost writes as resource-*/discarded-log-* in its tree")
 	}
 	if err == nil {
@@ -82,12 +98,12 @@ func failback(ctx context.Context, s *session, args []string) error {
 	return err
 }
 
-// roleReport is admin.NodeReport as --json shows it.
+// roleReport is ops.NodeRow as --json shows it.
 type roleReport struct {
 	Resource       string       `json:"resource"`
 	From           string       `json:"from"`
 	Target         string       `json:"target"`
-	Method         admin.Method `json:"method"`
+	Method         rules.Method `json:"method"`
 	Done           bool         `json:"done"`
 	Rejoined       []string     `json:"rejoined,omitempty"`
 	LostBytes      int64        `json:"lost_bytes"`
@@ -100,16 +116,16 @@ type roleReport struct {
 
 // printRoles prints the result table of drain, failover --from or failback. The table shows every reason, so printRoles
 // returns only the first error of each code, for its hint.
-func (s *session) printRoles(result admin.NodeResult, err error) error {
+func (s *session) printRoles(result *ops.NodeRun, err error) error {
 	t := table{page: s.newPage(true), head: []string{"RESOURCE", "FROM", "TARGET", "LOSS", "RESULT"}}
-	for _, r := range result.Resources {
-		e := roleReport{r.Resource, r.From, r.Target, r.Method, r.Done, r.Rejoined, r.LostBytes, nil,
-			r.LostVolumes, r.Unknown, r.KeepsConfirmed, resultCell(r).text}
-		if r.LostTime >= 0 {
-			e.LostSeconds = new(r.LostTime.Seconds())
+	for _, r := range result.Rows {
+		e := roleReport{
+			Resource: string(r.Res), From: r.Old, Target: r.Target, Method: r.Method, Done: r.Done, Rejoined: r.Rejoin,
+			LostBytes: r.Lost, LostSeconds: lostSeconds(r.Failover), LostVolumes: rules.VolumeNames(r.Lacks), Unknown: r.Unknown,
+			KeepsConfirmed: r.KeepsConfirmed, Result: resultCell(r).text,
 		}
 		s.record(func(d *resultDocument) { d.Roles = append(d.Roles, e) })
-		t.add(cell{r.Resource, ""}, cell{cmp.Or(r.From, "-"), ""}, cell{cmp.Or(r.Target, "-"), ""}, lossCell(r), resultCell(r))
+		t.add(cell{e.Resource, ""}, cell{cmp.Or(r.Old, "-"), ""}, cell{cmp.Or(r.Target, "-"), ""}, lossCell(r), resultCell(r))
 	}
 	if s.opt.json || len(t.rows) == 0 {
 		return err
@@ -126,30 +142,30 @@ func (s *session) printRoles(result admin.NodeResult, err error) error {
 	}))
 }
 
-func lossCell(r admin.NodeReport) cell {
+func lossCell(r ops.NodeRow) cell {
 	switch {
 	case r.Method == "":
 		return cell{"-", ""}
-	case len(r.LostVolumes) > 0:
-		return cell{"volume " + strings.Join(r.LostVolumes, ","), red}
-	case r.LostTime < 0 && (r.LostBytes == 0 || r.Method == admin.MethodTakeover):
-		return cell{size(r.LostBytes) + " or more", red}
+	case len(r.Lacks) > 0:
+		return cell{"volume " + strings.Join(rules.VolumeNames(r.Lacks), ","), red}
+	case r.LostTime < 0 && (r.Lost == 0 || r.Method == rules.Promotion):
+		return cell{size(r.Lost) + " or more", red}
 	case r.LostTime > 0:
-		return cell{size(r.LostBytes) + ", " + span(max(0.1, r.LostTime.Seconds())), yellow}
-	case r.LostBytes > 0:
-		return cell{size(r.LostBytes), yellow}
+		return cell{size(r.Lost) + ", " + span(max(0.1, r.LostTime.Seconds())), yellow}
+	case r.Lost > 0:
+		return cell{size(r.Lost), yellow}
 	}
 	return cell{"none", ""}
 }
 
-func resultCell(r admin.NodeReport) cell {
+func resultCell(r ops.NodeRow) cell {
 	text := "planned"
 	if r.Done {
 		text = "done"
 	}
 	if r.Err == nil {
-		if len(r.Rejoined) > 0 {
-			text += ", with a rejoin of " + strings.Join(r.Rejoined, ", ")
+		if len(r.Rejoin) > 0 {
+			text += ", with a rejoin of " + strings.Join(r.Rejoin, ", ")
 		}
 		return cell{text, green}
 	}

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/control"
+	"mars/cluster/command/ops"
 	"mars/internal/format/schema"
 )
 
@@ -43,10 +43,10 @@ func TestDrainOfTarget(t *testing.T) {
 	for name, handOver := range map[string]func(context.Context, *session) error{
 		"primary": func(ctx context.Context, s *session) error {
 			s.Host = "hostb"
-			return errorOf(s.client().Primary(ctx, "r0", admin.PrimaryOptions{}))
+			return ops.Promote(ctx, s.For("r0"), ops.PromoteOptions{})
 		},
 		"PassRole": func(ctx context.Context, s *session) error {
-			return errorOf(s.client().PassRole(ctx, "r0", []string{"hostb"}, admin.NodeOptions{}))
+			return passRole(ctx, s, "hostb")
 		},
 		"drain": func(ctx context.Context, s *session) error { return drain(ctx, s, []string{"hosta"}) },
 	} {
@@ -103,7 +103,7 @@ func TestPassRoleSharesTime(t *testing.T) {
 			r := handingOver(t, "hosta", "hostc")
 			r.put(c.links)
 			begin := r.clock()
-			_, err := r.writingSession("drain", c.timeout).client().PassRole(c.ctx, "r0", []string{"hostb", "hostc"}, admin.NodeOptions{})
+			err := passRole(c.ctx, r.writingSession("drain", c.timeout), "hostb", "hostc")
 			if took := r.clock().Sub(begin); err != nil || r.designated() != "hostc" || took < 4*time.Second || took > 15*time.Second {
 				t.Errorf("after %v the primary is %s: %v", took, r.designated(), err)
 			}
@@ -116,4 +116,11 @@ func TestDrainTimeoutNamesNode(t *testing.T) {
 	if res := handingOver(t, "hosta").run("drain", "hosta"); !strings.Contains(res.err, "ERROR: drain hosta: r0 to hostb: not reached") {
 		t.Errorf("%+v", res)
 	}
+}
+
+// passRole hands r0 over to the first of the targets that takes it, within the timeout of the session.
+func passRole(ctx context.Context, s *session, targets ...string) error {
+	ctx, cancel := s.deadline(ctx)
+	defer cancel()
+	return ops.PassRole(ctx, s.For("r0"), targets, ops.NodeOptions{})
 }

@@ -136,9 +136,9 @@ func parseWorkers(v string) (int, error) {
 	return cmp.Or(n, -1), nil
 }
 
-// ParseSize reads a number of bytes with a unit: k m g t p count in thousands,
+// parseSize reads a number of bytes with a unit: k m g t p count in thousands,
 // K M G T P in 1024s. It must be a multiple of 4096.
-func ParseSize(s string) (int64, error) {
+func parseSize(s string) (int64, error) {
 	n, err := input.Size(s, input.BinaryAndDecimal)
 	if err != nil {
 		return 0, err

@@ -7,13 +7,13 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/ops"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/setting"
 	"mars/cluster/status"
 	"mars/internal/format/input"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 var (
@@ -79,8 +79,8 @@ func setProtection(ctx context.Context, j *job, on bool) error {
 }
 
 // retention combines the duration with the options --daily and --max-size.
-func (j *job) retention(p schema.RetentionPolicy) (r admin.Retention, err error) {
-	r = admin.Retention{Keep: p.Keep, Daily: optDaily.of(j)}
+func (j *job) retention(p schema.RetentionPolicy) (r schema.RetentionPolicy, err error) {
+	r = schema.RetentionPolicy{Keep: p.Keep, Daily: optDaily.of(j)}
 	if optMaxSize.given(j) {
 		if r.MaxSize, err = input.Size(optMaxSize.of(j), input.BinaryAndDecimal); err != nil {
 			return r, refusal.Usage("--max-size: %v", err)
@@ -94,14 +94,14 @@ func setRetention(ctx context.Context, j *job, p schema.RetentionPolicy) error {
 	if err != nil {
 		return err
 	}
-	return errorOf(j.client().SetRetention(ctx, string(j.Res), r, j.options()))
+	return ops.SetRetention(ctx, j.Session, r)
 }
 
 func restorePoint(ctx context.Context, j *job) error {
 	if optDelete.of(j) {
-		return errorOf(j.client().DeleteMark(ctx, string(j.Res), j.args[0], j.options()))
+		return ops.DeleteRestorePoint(ctx, j.Session, j.args[0])
 	}
-	return errorOf(j.client().Mark(ctx, string(j.Res), j.args[0], j.options()))
+	return ops.SetRestorePoint(ctx, j.Session, j.args[0])
 }
 
 // rewindReport is admin.Rewound as `rewind --json` shows it.
@@ -118,17 +118,17 @@ func unixSeconds(t time.Time) float64 { return float64(t.UnixMicro()) / 1e6 }
 
 func rewind(ctx context.Context, j *job) error {
 	j.liftTimeout()
+	ctx, cancel := j.deadline(ctx)
+	defer cancel()
 	switch {
 	case optKeepContent.of(j) == (optTo.of(j) != ""):
 		return refusal.Usage("rewind needs either --to TIME, or --keep-content")
 	case optKeepContent.of(j):
-		ctx, cancel := j.deadline(ctx)
-		defer cancel()
 		return ops.KeepMixture(ctx, j.Session)
 	}
-	r, err := j.client().Rewind(ctx, string(j.Res), optTo.of(j), j.options())
+	r, err := ops.Rewind(ctx, j.Session, optTo.of(j))
 	if err == nil && j.result != nil {
-		j.result.Rewind = &rewindReport{r.Position, unixSeconds(r.Time), r.Changed, r.Written, r.Before, r.Undo}
+		j.result.Rewind = &rewindReport{r.At, unixSeconds(r.Time), r.Data + r.Zeroes, r.Written, r.Before, r.Undo}
 	}
 	return err
 }
@@ -151,6 +151,6 @@ func (p *page) protection(list []status.ResourceSummary) {
 		if n := len(byHost[host]); n > manyResources && !p.all {
 			names = countOf(n, "resource", "resources")
 		}
-		p.b.WriteString(wrapAt("", printable(host+" protects its recovery window of "+names+"."), "  ", p.columns()))
+		p.b.WriteString(wording.Wrap("", printable(host+" protects its recovery window of "+names+"."), "  ", p.columns()))
 	}
 }

@@ -4,7 +4,8 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
+	"mars/cluster/model/policy"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/setting"
 	"mars/internal/format/input"
@@ -49,20 +50,20 @@ func policyVerbs() []verb {
 }
 
 func setTarget(ctx context.Context, j *job, t setting.Pair[string]) error {
-	return errorOf(j.client().SetTarget(ctx, t.Name, t.Value, admin.TargetOptions{Options: j.options(), KeyFile: optKey.of(j),
+	return ops.SetTarget(ctx, j.Session, t.Name, ops.ArchiveTarget{Name: t.Value, KeyFile: optKey.of(j),
 		CredentialsFile: optCredentials.of(j), NoEncryption: optNoEncryption.of(j), MaxLock: maxLock(j), Create: optCreate.of(j),
-		Unshared: optUnshared.of(j)}))
+		Unshared: optUnshared.of(j)})
 }
 
 func setArchivePolicy(ctx context.Context, j *job, typed setting.ArchivePolicy) error {
 	if typed.Off && typed.Target != "" {
 		return refusal.Usage("set-archive-wish: off takes no target")
 	}
-	w := admin.ArchiveWish{Target: typed.Target, Keep: typed.Keep, Daily: optDaily.of(j), Lock: optLock.of(j)}
+	w := schema.ArchiveWish{Target: typed.Target, Keep: policy.Seconds(typed.Keep), Daily: optDaily.of(j), Lock: policy.Seconds(optLock.of(j))}
 	if optInterval.given(j) {
-		w.Interval = optInterval.of(j)
+		w.Interval = policy.Seconds(optInterval.of(j))
 	}
-	return errorOf(j.client().SetArchiveWish(ctx, string(j.Res), w, j.options()))
+	return ops.SetWantedArchive(ctx, j.Session, w)
 }
 
 func setRetentionPolicy(ctx context.Context, j *job, p schema.RetentionPolicy) error {
@@ -70,5 +71,5 @@ func setRetentionPolicy(ctx context.Context, j *job, p schema.RetentionPolicy) e
 	if err != nil {
 		return err
 	}
-	return errorOf(j.client().SetRetentionWish(ctx, string(j.Res), r, j.options()))
+	return ops.SetWantedRetention(ctx, j.Session, r)
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/change"
 	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/setting"
 	"mars/cluster/status"
@@ -94,18 +94,24 @@ func poolVerbs() []verb {
 }
 
 func move(ctx context.Context, j *job) error {
-	o := admin.MoveOptions{Options: j.options(), From: j.args[0], Pool: optPool.of(j), Live: optLive.of(j), MaxPause: optMaxPause.of(j)}
+	o := rules.Move{From: j.args[0], Pool: optPool.of(j), Live: optLive.of(j), MaxPause: optMaxPause.of(j), OrEvacuated: j.Script}
 	if len(j.args) > 1 {
 		o.To = j.args[1]
 	}
 	j.liftTimeout()
-	return errorOf(j.client().Move(ctx, string(j.Res), o))
+	ctx, cancel := j.deadline(ctx)
+	defer cancel()
+	return ops.MoveReplica(ctx, j.Session, o)
 }
 
 func evacuate(ctx context.Context, s *session, args []string) error {
 	s.liftTimeout()
-	return errorOf(s.client().Evacuate(ctx, args[0],
-		admin.EvacuateOptions{Options: s.options(), Pool: optPool.of(s), Lift: optLift.of(s), Live: optLive.of(s), MaxPause: optMaxPause.of(s)}))
+	ctx, cancel := s.deadline(ctx)
+	defer cancel()
+	if optLift.of(s) {
+		return ops.SetEvacuated(s.Session, args[0], false)
+	}
+	return ops.Evacuate(ctx, s.Session, rules.Move{From: args[0], Pool: optPool.of(s), Live: optLive.of(s), MaxPause: optMaxPause.of(s)})
 }
 
 // timeout returns the value of --replace-after.
@@ -121,7 +127,7 @@ func (j *job) timeout() (time.Duration, error) {
 }
 
 func setCopies(ctx context.Context, j *job, copies int) error {
-	o := admin.CopiesOptions{Options: j.options()}
+	o := ops.CopiesChange{Copies: copies}
 	timeout, err := j.timeout()
 	if err != nil {
 		return err
@@ -130,7 +136,7 @@ func setCopies(ctx context.Context, j *job, copies int) error {
 	if optReplaceAfter.given(j) {
 		o.ReplaceAfter = &timeout
 	}
-	return errorOf(j.client().SetCopies(ctx, string(j.Res), copies, o))
+	return ops.SetCopies(ctx, j.Session, o.Edit)
 }
 
 // newSetting returns the value that an option of set-copies stores; nil if the option is not given.

@@ -14,7 +14,6 @@ import (
 
 	"mars/cluster/command/control"
 	"mars/cluster/command/ops"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/wording"
 	"mars/symlinktree"
@@ -65,7 +64,7 @@ func (p *waitProgress) update(missing string) {
 
 // line returns at most width characters, because a wrapped line could not be erased. The amounts are cut last.
 func (p *waitProgress) line(now time.Time, missing string, width int) string {
-	head := status.HumanSeconds(now.Sub(p.begin).Seconds()) + " "
+	head := wording.HumanSeconds(now.Sub(p.begin).Seconds()) + " "
 	if p.s.Res != "" {
 		head += string(p.s.Res) + ": "
 	}

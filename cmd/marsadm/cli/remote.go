@@ -3,8 +3,9 @@ package cli
 import (
 	"context"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
 	"mars/cluster/model/setting"
+	"mars/internal/format/schema"
 )
 
 var (
@@ -33,7 +34,7 @@ func remoteVerbs() []verb {
 		about: "Refused while the device is in use. For a node that has died, run it on another one with --host and --force. " +
 			"Users that still run there get errors.",
 		example: "marsadm close-device r0",
-		res:     oneRes, anyResource: true, each: call((*admin.Client).CloseDevice),
+		res:     oneRes, anyResource: true, each: call(ops.CloseRemotely),
 	}, setVerb(setting.Follow, setFollow, verb{
 		help: "set whether the primary role follows the node that writes",
 		about: "With on, the primary makes a live handover to the node that writes through open-device, if that node " +
@@ -44,10 +45,7 @@ func remoteVerbs() []verb {
 }
 
 func openDevice(ctx context.Context, j *job) error {
-	return errorOf(j.client().OpenDevice(ctx, string(j.Res), admin.OpenDeviceOptions{Options: j.options(),
-		Migrate: optMigrate.of(j), Owner: optOwner.of(j), ReadOnly: optReadOnly.of(j)}))
+	return ops.OpenRemotely(ctx, j.Session, schema.Attachment{Migrate: optMigrate.of(j), Owner: optOwner.of(j), ReadOnly: optReadOnly.of(j)})
 }
 
-func setFollow(ctx context.Context, j *job, on bool) error {
-	return errorOf(j.client().SetFollow(ctx, string(j.Res), on, j.options()))
-}
+func setFollow(_ context.Context, j *job, on bool) error { return ops.SetFollow(j.Session, on) }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/model/refusal"
+	"mars/internal/format/wording"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/lists"
 )
@@ -77,7 +78,7 @@ func reportVerb(ctx context.Context, s *session, args []string) error {
 const fewReports = 10
 
 var verdictColours = map[rpoVerdict]string{
-	Met: green, Missed: red, PartlyUnknown: yellow, Unknown: yellow,
+	met: green, missed: red, partlyUnknown: yellow, unknown: yellow,
 }
 
 // report shows a table of all resources, and then their details.
@@ -131,7 +132,7 @@ func (p *page) reportDetails(r RPOResource) {
 	}
 	for _, l := range lines {
 		label := fmt.Sprintf("  %-15s", l.Label)
-		text := wrapAt(label, printable(l.Text), strings.Repeat(" ", len(label)), p.columns())
+		text := wording.Wrap(label, printable(l.Text), strings.Repeat(" ", len(label)), p.columns())
 		if l.Bad {
 			text = label + p.paint(yellow, strings.TrimSuffix(text[len(label):], "\n")) + "\n"
 		}

@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"time"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/control"
 	"mars/cluster/command/ops"
 	"mars/cluster/command/rules"
+	"mars/cluster/model/desired"
+	"mars/cluster/model/pool"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/setting"
 	"mars/internal/format/input"
@@ -59,7 +60,7 @@ func resourceVerbs() []verb {
 			"--force leaves anyway and reports what is lost; with --host=NAME it removes a host that does not answer " +
 			"any more.",
 		example: "marsadm down r0 && marsadm leave-resource r0",
-		res:     oneRes, ends: true, each: call((*admin.Client).LeaveResource),
+		res:     oneRes, ends: true, each: call(ops.LeaveResource),
 	}, {
 		name: "delete-resource", args: "RES", suggestFor: "delete lvremove",
 		help: "delete a resource in pools, or what is left of one without members",
@@ -79,9 +80,9 @@ func createResource(ctx context.Context, j *job) (err error) {
 		if o := uses(placeOptions, optReplaceAfter).firstGiven(j); o != nil {
 			return refusal.Usage("create-resource: --%s needs --size", o.name)
 		}
-		return withDisk((*admin.Client).CreateResource)(ctx, j)
+		return j.withDisk(ctx, ops.CreateWithDefaults)
 	}
-	o := admin.ProvisionOptions{Options: j.options(), Copies: optCopies.of(j), Pool: optPool.of(j), Spread: optSpread.of(j)}
+	o := pool.Request{Copies: optCopies.of(j), Pool: optPool.of(j), Spread: optSpread.of(j)}
 	switch {
 	case len(j.args) > 0:
 		return refusal.Usage("create-resource: give either a disk or --size")
@@ -90,32 +91,35 @@ func createResource(ctx context.Context, j *job) (err error) {
 	case optOn.given(j):
 		o.Nodes = input.List(optOn.of(j))
 	}
-	if o.ReplaceAfter, err = j.timeout(); err != nil {
+	replaceAfter, err := j.timeout()
+	if err != nil {
 		return err
-	} else if o.ReplaceAfter == 0 && optReplaceAfter.given(j) {
-		o.ReplaceAfter = -time.Second // refuses the default
+	}
+	o.ReplaceAfter = ops.WholeSeconds(replaceAfter)
+	if replaceAfter == 0 && optReplaceAfter.given(j) {
+		o.ReplaceAfter = -1 // refuses the default
 	}
 	if o.Size, err = parseWantedSize(optSize.of(j)); err != nil {
 		return err
 	}
-	return errorOf(j.client().Provision(ctx, string(j.Res), o))
+	return ops.ProvisionWithDefaults(ctx, j.Session, o, desired.Defaults(j.Tree))
 }
 
 // joinResource makes a disk a replica, or with --pool new disks in a pool.
 func joinResource(ctx context.Context, j *job) error {
 	switch {
 	case !optPool.given(j):
-		return withDisk((*admin.Client).JoinResource)(ctx, j)
+		return j.withDisk(ctx, ops.JoinResource)
 	case len(j.args) > 0:
 		return refusal.Usage("join-resource: give either disks or --pool")
 	}
-	return errorOf(j.client().JoinInPool(ctx, string(j.Res), optPool.of(j), j.options()))
+	return ops.JoinInPool(ctx, j.Session, optPool.of(j))
 }
 
 func parseDiskArgs(res string, args []string) (rules.Disk, error) {
 	a := rules.Disk{Path: args[0], Device: res}
 	if !filepath.IsAbs(a.Path) {
-		size, err := ParseSize(a.Path)
+		size, err := parseSize(a.Path)
 		if err != nil || size == 0 {
 			return a, refusal.Usage("disk %q is neither an absolute path nor a size", a.Path)
 		}
@@ -123,7 +127,7 @@ func parseDiskArgs(res string, args []string) (rules.Disk, error) {
 	}
 	if len(args) > 1 {
 		a.Device = args[1]
-		if _, err := ParseSize(a.Device); err == nil && len(args) == 2 && a.Device != res {
+		if _, err := parseSize(a.Device); err == nil && len(args) == 2 && a.Device != res {
 			return a, &refusal.UsageError{Reason: fmt.Sprintf("%q is a size, but the third word is the name of the device", a.Device),
 				Hint: fmt.Sprintf("the size is the fourth word: %s %s %s %s", res, a.Path, res, a.Device)}
 		}
@@ -139,7 +143,7 @@ func parseDiskArgs(res string, args []string) (rules.Disk, error) {
 
 // parseWantedSize reads the word SIZE of a new resource or volume.
 func parseWantedSize(word string) (int64, error) {
-	size, err := ParseSize(word)
+	size, err := parseSize(word)
 	if err != nil {
 		return 0, refusal.Usage("%v", err)
 	}
@@ -150,27 +154,28 @@ func parseWantedSize(word string) (int64, error) {
 }
 
 // withDisk returns the function of a verb with the words DISK [DEVICE [SIZE]] [NAME=DISK...].
-func withDisk(op func(*admin.Client, context.Context, string, admin.DiskOptions) (admin.Result, error)) func(context.Context, *job) error {
-	return func(ctx context.Context, j *job) error {
-		words, volumes, err := cutVolumeDisks(string(j.Res), j.args)
-		switch {
-		case err != nil:
-			return err
-		case len(words) == 0:
-			return refusal.Usage("%s: the disk of the first volume is missing", j.Command)
-		case len(words) > 3:
-			return refusal.Usage("%s: surplus word %q", j.Command, words[3])
-		}
-		a, err := parseDiskArgs(string(j.Res), words)
-		if err != nil {
-			return err
-		}
-		if a.FileSize > 0 {
-			a.Path = ""
-		}
-		return errorOf(op(j.client(), ctx, string(j.Res), admin.DiskOptions{Options: j.options(), Disk: a.Path,
-			FileSize: a.FileSize, Device: a.Device, Size: a.Size, Volumes: volumes}))
+func (j *job) withDisk(ctx context.Context, op func(context.Context, *control.Session, rules.Disk) error) error {
+	words, volumes, err := cutVolumeDisks(string(j.Res), j.args)
+	switch {
+	case err != nil:
+		return err
+	case len(words) == 0:
+		return refusal.Usage("%s: the disk of the first volume is missing", j.Command)
+	case len(words) > 3:
+		return refusal.Usage("%s: surplus word %q", j.Command, words[3])
 	}
+	disk, err := parseDiskArgs(string(j.Res), words)
+	if err != nil {
+		return err
+	}
+	if disk.FileSize > 0 {
+		disk.Path = ""
+	}
+	disk.Further = volumes
+	if err := disk.Check(); err != nil {
+		return err
+	}
+	return op(ctx, j.Session, disk)
 }
 
 func setDisk(ctx context.Context, j *job, disk setting.Pair[string]) error {
@@ -192,7 +197,7 @@ func deleteResource(ctx context.Context, j *job) error {
 			Hint:   "make a backup, and leave --keep-content out",
 		}
 	}
-	return errorOf(j.client().DeleteResource(ctx, string(j.Res), admin.DeleteOptions{Options: j.options(), EvenIfOpen: j.opt.force > 1}))
+	return ops.DeletePooledResource(ctx, j.Session, j.opt.force > 1)
 }
 
 func guestVerbs() []verb {
@@ -202,12 +207,12 @@ func guestVerbs() []verb {
 		about:   "The node gets the changes of the resource as fast as its members, without a disk.",
 		example: "marsadm activate-guest r0",
 		offers:  otherResources,
-		res:     oneRes, newResource: true, each: expert(ops.ActivateGuest),
+		res:     oneRes, newResource: true, each: call(ops.ActivateGuest),
 	}, {
 		name: "deactivate-guest", args: "RES",
 		help:    "stop following the resource",
 		about:   "Refused for members.",
 		example: "marsadm deactivate-guest r0",
-		res:     oneRes, anyResource: true, ends: true, each: expert(ops.DeactivateGuest),
+		res:     oneRes, anyResource: true, ends: true, each: call(ops.DeactivateGuest),
 	}}
 }

@@ -30,6 +30,11 @@ func (l oneLink) Get(path string) (string, bool) {
 	return l.value, true
 }
 
+func (l oneLink) Entry(path string) (symlinktree.Entry, bool) {
+	text, ok := l.Get(path)
+	return symlinktree.Entry{Path: path, Value: text}, ok
+}
+
 // rewording replaces each clause of each message by a number.
 type rewording struct {
 	clauses []string       // pairs of a number and its clause

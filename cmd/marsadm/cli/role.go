@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
 	"mars/cluster/model/refusal"
 )
 
@@ -36,7 +36,7 @@ func roleVerbs() []verb {
 		about: "Afterwards no host is the designated primary, and replication stops on all hosts. For a handover, " +
 			"run marsadm primary on the other host instead.",
 		example: "marsadm secondary r0",
-		res:     oneRes, each: call((*admin.Client).Secondary),
+		res:     oneRes, each: call(ops.Secondary),
 	}}
 }
 
@@ -51,8 +51,8 @@ func primary(ctx context.Context, j *job) error {
 	if err := checkMaxPause(j.session, nil); err != nil {
 		return err
 	}
-	o := admin.PrimaryOptions{Options: j.options(), IgnoreSync: optIgnoreSync.of(j), Live: optLive.of(j), MaxPause: optMaxPause.of(j)}
-	return errorOf(j.client().Primary(ctx, string(j.Res), o))
+	o := ops.PromoteOptions{IgnoreSync: optIgnoreSync.of(j), Live: optLive.of(j), MaxPause: optMaxPause.of(j)}
+	return ops.Promote(ctx, j.Session, o)
 }
 
 func clientVerbs() []verb {
@@ -65,11 +65,6 @@ func clientVerbs() []verb {
 			"process that marsd has disconnected no longer counts as a user, but a refused process stays refused " +
 			"until it exits.",
 		example: "marsadm admit-clients r0",
-		res:     oneRes, each: admitClients,
+		res:     oneRes, each: call(ops.AdmitClients),
 	}}
-}
-
-func admitClients(ctx context.Context, j *job) error {
-	_, err := j.client().AdmitClients(ctx, string(j.Res), j.options())
-	return err
 }

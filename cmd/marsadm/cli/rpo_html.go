@@ -8,6 +8,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/status/trend"
+	"mars/internal/format/wording"
 )
 
 //go:embed report.html
@@ -23,7 +24,7 @@ func (r *RPOReport) HTML() (string, error) {
 		"target":    rpoTargetText,
 		"columns":   func() []string { return rpoColumns },
 		"time":      func(t time.Time) string { return t.Format(rpoTimeFormat) },
-		"span":      func(d time.Duration) string { return rpoSpan(d.Seconds()) },
+		"span":      func(d time.Duration) string { return wording.SpanRoundedUp(d.Seconds()) },
 		"chart": func(r RPOResource) trend.RPOChart {
 			return trend.NewRPOChart(r.period.Steps(chartSteps), time.Duration(r.Target*float64(time.Second)))
 		},

@@ -13,9 +13,9 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// This part of the package puts together what marsadm report shows: how well each resource has kept its RPO, what its failovers
-// have cost, and when its recovery was last tested. It reads the event log and the summary of status, and measures
-// nothing itself.
+// The code in rpo*.go puts together what marsadm report shows: how well each resource has kept its RPO, what its
+// failovers have cost, and when its recovery was last tested. It reads the event log and the summary of status, and
+// measures nothing itself.
 
 // rpoEventKinds are the kinds of the events that New needs.
 var rpoEventKinds = []eventlog.Kind{eventlog.Measurement, eventlog.Failover, eventlog.Recovered, eventlog.Drill}

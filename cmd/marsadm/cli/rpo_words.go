@@ -14,33 +14,12 @@ import (
 // rpoTimeFormat is how a report shows a time.
 const rpoTimeFormat = "2006-01-02 15:04"
 
-// rpoSpan returns a duration in at most two units. It rounds up, so that no risk looks smaller than it was.
-func rpoSpan(seconds float64) string {
-	rest := int64(math.Ceil(seconds))
-	units := []struct {
-		name    string
-		seconds int64
-	}{{"d", 86400}, {"h", 3600}, {"min", 60}, {"s", 1}}
-	for i, unit := range units[:len(units)-1] {
-		small := units[i+1]
-		rounded := (rest + small.seconds - 1) / small.seconds * small.seconds
-		switch {
-		case rest < unit.seconds:
-		case rounded%unit.seconds == 0:
-			return fmt.Sprintf("%d %s", rounded/unit.seconds, unit.name)
-		default:
-			return fmt.Sprintf("%d %s %d %s", rounded/unit.seconds, unit.name, rounded%unit.seconds/small.seconds, small.name)
-		}
-	}
-	return fmt.Sprintf("%d s", rest)
-}
-
 // rpoTargetText returns an RPO target in words.
 func rpoTargetText(seconds float64) string {
 	if seconds == 0 {
 		return "no flushed write"
 	}
-	return rpoSpan(seconds)
+	return wording.SpanRoundedUp(seconds)
 }
 
 // rpoVerdict is the result of a resource in one word.
@@ -48,23 +27,23 @@ type rpoVerdict string
 
 // The verdicts.
 const (
-	Met           rpoVerdict = "met"
-	Missed        rpoVerdict = "missed"
-	PartlyUnknown rpoVerdict = "partly unknown" // it was met whenever marsd has recorded, but that was not always
-	Unknown       rpoVerdict = "unknown"
+	met           rpoVerdict = "met"
+	missed        rpoVerdict = "missed"
+	partlyUnknown rpoVerdict = "partly unknown" // it was met whenever marsd has recorded, but that was not always
+	unknown       rpoVerdict = "unknown"
 )
 
 // Verdict tells whether the target was met during the whole period.
 func (r RPOResource) Verdict() rpoVerdict {
 	switch {
 	case r.Outside > 0:
-		return Missed
+		return missed
 	case r.Within == 0:
-		return Unknown
+		return unknown
 	case r.Unknown > 0:
-		return PartlyUnknown
+		return partlyUnknown
 	}
-	return Met
+	return met
 }
 
 // rpoColumns are the headings of Resource.Cells.
@@ -86,13 +65,13 @@ func spanOrNone(seconds float64) string {
 	if seconds == 0 {
 		return "none"
 	}
-	return rpoSpan(seconds)
+	return wording.SpanRoundedUp(seconds)
 }
 
 func (r RPOResource) riskText(seconds *float64) string {
 	switch {
 	case seconds != nil:
-		return rpoSpan(*seconds)
+		return wording.SpanRoundedUp(*seconds)
 	case r.NoCopy > 0:
 		return "no copy"
 	}
@@ -102,7 +81,7 @@ func (r RPOResource) riskText(seconds *float64) string {
 // worstText does not hide the time without a copy, in which all data was at risk.
 func (r RPOResource) worstText() string {
 	if r.NoCopy > 0 && r.Worst != nil {
-		return "no copy; else " + rpoSpan(*r.Worst)
+		return "no copy; else " + wording.SpanRoundedUp(*r.Worst)
 	}
 	return r.riskText(r.Worst)
 }
@@ -174,7 +153,7 @@ func (r RPOResource) riskLines() []rpoLine {
 	case r.Worst == nil:
 		return []rpoLine{{Text: "unknown: no primary has stored figures for this period; it does so about every 15 minutes"}}
 	}
-	worst := rpoSpan(*r.Worst)
+	worst := wording.SpanRoundedUp(*r.Worst)
 	if *r.Worst > 0 {
 		worst += ", shortly before " + r.WorstBefore.Format(time.DateTime)
 	}
@@ -182,13 +161,13 @@ func (r RPOResource) riskLines() []rpoLine {
 	if r.NoCopy == 0 {
 		return []rpoLine{{Text: "worst: " + worst}, percentile}
 	}
-	noCopy := "worst: no copy for " + rpoSpan(r.NoCopy) + ", as in a sync or a split brain"
+	noCopy := "worst: no copy for " + wording.SpanRoundedUp(r.NoCopy) + ", as in a sync or a split brain"
 	return []rpoLine{{Text: noCopy, Bad: true}, {Text: "else at most " + worst}, percentile}
 }
 
 func (r RPOResource) standbySentence() string {
 	if r.NoCopy > 0 {
-		return r.noStandbyText() + "; no other usable copy for " + rpoSpan(r.NoCopy)
+		return r.noStandbyText() + "; no other usable copy for " + wording.SpanRoundedUp(r.NoCopy)
 	}
 	return r.noStandbyText()
 }
@@ -196,7 +175,7 @@ func (r RPOResource) standbySentence() string {
 func (r RPOResource) shareSentence() string {
 	text := r.withinText() + " of the time"
 	if r.Outside > 0 {
-		text += "; missed for " + rpoSpan(r.Outside)
+		text += "; missed for " + wording.SpanRoundedUp(r.Outside)
 	}
 	return text
 }
@@ -209,7 +188,7 @@ func testLine(label string, t *RPOTest) rpoLine {
 	if !t.Passed {
 		result = "failed"
 	}
-	text := fmt.Sprintf("%s on %s at %s, in %s", result, t.Host, t.Time.Format(rpoTimeFormat), rpoSpan(t.Seconds))
+	text := fmt.Sprintf("%s on %s at %s, in %s", result, t.Host, t.Time.Format(rpoTimeFormat), wording.SpanRoundedUp(t.Seconds))
 	if t.ReadData != nil && !*t.ReadData {
 		text += ", without reading the data"
 	}
@@ -249,7 +228,7 @@ func (f RPOFailover) LossText() string {
 	case *f.LossSeconds == 0:
 		parts = append(parts, "no flushed write")
 	default:
-		parts = append(parts, "at most "+rpoSpan(*f.LossSeconds)+" of writes")
+		parts = append(parts, "at most "+wording.SpanRoundedUp(*f.LossSeconds)+" of writes")
 	}
 	if f.LossBytes != nil && *f.LossBytes > 0 {
 		parts = append(parts, "at least "+wording.SizeText(*f.LossBytes))
@@ -265,7 +244,7 @@ func (f RPOFailover) RTOText() string {
 	if f.RTO == nil {
 		return "unknown"
 	}
-	return rpoSpan(*f.RTO)
+	return wording.SpanRoundedUp(*f.RTO)
 }
 
 // Notes returns what limits the report as a whole.

@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/term"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/control"
 	"mars/cluster/command/rules"
 	"mars/cluster/model/refusal"
@@ -41,26 +40,8 @@ func newSession(command string, env Env, opt *options, out, errOut *lineWriter) 
 	return s
 }
 
-// client returns the library that carries out the operations of this command.
-func (s *session) client() *admin.Client { return control.NewClient(s.Session).(*admin.Client) }
-
-// options returns the global options in the form of the library.
-func (s *session) options() admin.Options {
-	return admin.Options{Host: s.opt.host, Force: s.Force, Yes: s.Yes, DryRun: s.DryRun, NoWait: s.NoWait, Timeout: s.Timeout}
-}
-
-// errorOf returns the error of an operation. marsadm has printed its changes while they were made.
-func errorOf(_ admin.Result, err error) error { return err }
-
-// call returns the function of a verb that calls an operation with the global options.
-func call(op func(*admin.Client, context.Context, string, admin.Options) (admin.Result, error)) func(context.Context, *job) error {
-	return func(ctx context.Context, j *job) error {
-		return errorOf(op(j.client(), ctx, string(j.Res), j.options()))
-	}
-}
-
-// expert returns the function of a verb whose operation the library does not offer.
-func expert(op func(context.Context, *control.Session) error) func(context.Context, *job) error {
+// call returns the function of a verb whose operation has no arguments.
+func call(op func(context.Context, *control.Session) error) func(context.Context, *job) error {
 	return func(ctx context.Context, j *job) error { return op(ctx, j.Session) }
 }
 

@@ -8,12 +8,13 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/ops"
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/lists"
 	"mars/symlinktree"
@@ -73,20 +74,23 @@ func snapshotVerbs() []verb {
 }
 
 func snapshotVerb(ctx context.Context, j *job) error {
-	o := admin.SnapshotOptions{Options: j.options(), Writable: optWritable.of(j), At: optAt.of(j)}
+	o := ops.SnapshotOptions{Writable: optWritable.of(j), At: optAt.of(j)}
 	switch {
 	case j.opt.afterDashes == len(j.args):
-		return j.onSnapshot(o.At != "", func(use func(context.Context, admin.Snapshot) error) error {
-			return errorOf(j.client().WithSnapshot(ctx, string(j.Res), o, use))
-		})
+		return j.onSnapshot(ctx, o.At != "", func(use func(status.SnapshotReport) error) error { return j.useSnapshot(ctx, o, use) })
 	case len(j.args) > 1:
 		return refusal.Usage("snapshot takes either one name, or -- and a command; a time that contains a space needs quotes")
 	}
-	snap, _, err := j.client().TakeSnapshot(ctx, string(j.Res), j.args[0], o)
+	ctx, cancel := j.deadline(ctx)
+	defer cancel()
+	snap, err := ops.TakeSnapshot(ctx, j.Session, j.args[0], o)
+	if err == nil {
+		err = ops.ReportSnapshotDoubt(j.Session, snap)
+	}
 	if !refusal.IsFinished(err) || j.DryRun {
 		return err
 	}
-	for _, v := range append([]admin.SnapshotVolume{{Device: snap.Device, URI: snap.URI}}, snap.Volumes...) {
+	for _, v := range append([]status.SnapshotVolumeReport{{Device: snap.Device, URI: snap.URI}}, snap.Volumes...) {
 		if v.Device != "" {
 			j.print("device: %s\n", printable(v.Device))
 		}
@@ -112,9 +116,7 @@ func rehearse(ctx context.Context, j *job) error {
 	if _, err := exec.LookPath(j.args[0]); err != nil {
 		return ops.FailDrill(j.Session, refusal.New("", "%v", err))
 	}
-	err := j.onSnapshot(false, func(test func(context.Context, admin.Snapshot) error) error {
-		return errorOf(j.client().Rehearse(ctx, string(j.Res), j.options(), test))
-	})
+	err := j.onSnapshot(ctx, false, func(test func(status.SnapshotReport) error) error { return ops.Rehearse(ctx, j.Session, test) })
 	if j.DryRun && err == nil {
 		j.Plan("would record its result as the last failover test of %s on %s", j.Res, j.Host)
 	}
@@ -122,7 +124,7 @@ func rehearse(ctx context.Context, j *job) error {
 }
 
 // snapshotEnv returns the variables that tell a command its snapshot.
-func snapshotEnv(s admin.Snapshot) []string {
+func snapshotEnv(s status.SnapshotReport) []string {
 	env := []string{"MARS_SNAPSHOT=" + s.Name, "MARS_POSITION=" + s.Position, "MARS_DEVICE=" + s.Device,
 		"MARS_SOCKET=" + s.Socket, "MARS_URI=" + s.URI}
 	var names []string
@@ -135,15 +137,19 @@ func snapshotEnv(s admin.Snapshot) []string {
 }
 
 // onSnapshot runs the command of the job on the temporary snapshot that an operation provides.
-func (j *job) onSnapshot(ofRecoveryWindow bool, operation func(use func(context.Context, admin.Snapshot) error) error) error {
+func (j *job) onSnapshot(ctx context.Context, ofRecoveryWindow bool, operation func(use func(status.SnapshotReport) error) error) error {
 	name, err := exec.LookPath(j.args[0])
 	if err != nil {
 		return refusal.New("", "%v", err)
 	}
 	code := 0
-	err = operation(func(ctx context.Context, s admin.Snapshot) (err error) {
+	err = operation(func(s status.SnapshotReport) (err error) {
 		if ofRecoveryWindow { // the standard output belongs to the command
-			j.err.write(fmt.Sprintf("the snapshot is at %s, with the writes up to %s\n", s.Position, timeline.ExactText(j.local(s.Time))))
+			var newest time.Time
+			if s.Time > 0 {
+				newest = s.Exact
+			}
+			j.err.write(fmt.Sprintf("the snapshot is at %s, with the writes up to %s\n", s.Position, timeline.ExactText(j.local(newest))))
 		}
 		code, err = j.runCommand(ctx, name, snapshotEnv(s)...)
 		if code == 0 {
@@ -165,7 +171,7 @@ func (j *job) onSnapshot(ofRecoveryWindow bool, operation func(use func(context.
 
 func snapshotDelete(ctx context.Context, j *job) error {
 	errs := lists.Map(j.args, func(name string) error {
-		return errorOf(j.client().DeleteSnapshot(ctx, string(j.Res), name, j.options()))
+		return j.Named(ops.DeleteSnapshot(ctx, j.Session, name))
 	})
 	return refusal.Join(errs)
 }
@@ -231,7 +237,7 @@ func (p *page) snapshotTable(list []status.SnapshotReport) {
 				cell{cmp.Or(v.Device, v.Socket, "-"), ""})
 		}
 		if note != "" {
-			notes += wrapAt("", printable(fmt.Sprintf("%s@%s on %s %s", s.Resource, s.Name, s.Host, note)), "  ", p.columns())
+			notes += wording.Wrap("", printable(fmt.Sprintf("%s@%s on %s %s", s.Resource, s.Name, s.Host, note)), "  ", p.columns())
 		}
 	}
 	t.write()
@@ -263,4 +269,11 @@ func (c *completer) snapshots(res string, typed []string) (names []string) {
 		}
 	}
 	return names
+}
+
+// useSnapshot calls use with a temporary snapshot. The timeout limits the wait for the snapshot, but not its use.
+func (j *job) useSnapshot(ctx context.Context, o ops.SnapshotOptions, use func(status.SnapshotReport) error) error {
+	ctx, cancel := j.deadline(ctx)
+	defer cancel()
+	return j.Named(ops.UseSnapshot(ctx, j.Session, o, use))
 }

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/model/exclusion"
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 )
 
 // operations writes the running operations. The table already shows initial syncs and resyncs.
@@ -60,6 +61,6 @@ func (p *page) resourceLines(lines []string) {
 		p.b.WriteString("\n")
 	}
 	for _, line := range lines {
-		p.b.WriteString(wrapAt("", printable(line), "  ", p.columns()))
+		p.b.WriteString(wording.Wrap("", printable(line), "  ", p.columns()))
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/input"
+	"mars/internal/format/wording"
 )
 
 // hasSpan matches texts that contain a duration.
@@ -15,10 +16,10 @@ func (p *page) problem(x status.FoldedProblem, full bool) {
 	if x.Level == status.Info.String() {
 		x.Level = "NOTE"
 	}
-	head := wrapAt("", x.Level+" "+p.problemText(x.Problem), "  ", p.columns())
+	head := wording.Wrap("", x.Level+" "+p.problemText(x.Problem), "  ", p.columns())
 	p.b.WriteString(p.paint(levelColours[x.Level], x.Level) + strings.TrimPrefix(head, x.Level))
 	if x.Incident != nil && x.Incident.Loss != "" {
-		p.b.WriteString(wrapAt("  loss:   ", printable(x.Incident.Loss), "          ", p.columns()))
+		p.b.WriteString(wording.Wrap("  loss:   ", printable(x.Incident.Loss), "          ", p.columns()))
 	}
 	if x.Incident != nil && !p.all {
 		x.Parts = nil
@@ -27,7 +28,7 @@ func (p *page) problem(x status.FoldedProblem, full bool) {
 		p.effectAndAction(x.Problem, "  ")
 	}
 	for _, part := range x.Parts {
-		p.b.WriteString(wrapAt("  - ", p.problemText(part), "    ", p.columns()))
+		p.b.WriteString(wording.Wrap("  - ", p.problemText(part), "    ", p.columns()))
 		if full {
 			p.effectAndAction(part, "    ")
 		}
@@ -54,7 +55,7 @@ func (p *page) problemText(x status.Problem) string {
 
 func (p *page) effectAndAction(x status.Problem, indent string) {
 	if x.Effect != "" {
-		p.b.WriteString(wrapAt(indent, "effect: "+printable(x.Effect), indent+"        ", p.columns()))
+		p.b.WriteString(wording.Wrap(indent, "effect: "+printable(x.Effect), indent+"        ", p.columns()))
 	}
 	if action := x.Command; action != "" {
 		if x.On != "" && x.On != p.node {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 )
 
 // manyForecasts is the number of forecasts that status shows without --verbose.
@@ -38,5 +39,5 @@ func (p *page) forecasts(resources []status.ResourceSummary) {
 
 // note writes a remark that is no problem.
 func (p *page) note(text string) {
-	p.b.WriteString(wrapAt("", "Note: "+printable(text)+".", "  ", p.columns()) + "\n")
+	p.b.WriteString(wording.Wrap("", "Note: "+printable(text)+".", "  ", p.columns()) + "\n")
 }

@@ -141,7 +141,7 @@ func (p *page) paint(colour, text string) string {
 
 func (p *page) render(sum *status.Summary) string {
 	p.noNews = slices.ContainsFunc(sum.Problems, func(x status.Problem) bool {
-		return x.Condition == "tree-unwritable" && x.Host == p.node
+		return x.Condition == status.CondTreeUnwritable.Name && x.Host == p.node
 	})
 	p.headline(sum)
 	for i, x := range sum.Fold() {

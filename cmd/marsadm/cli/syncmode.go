@@ -3,16 +3,19 @@ package cli
 import (
 	"context"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/change"
 	"mars/cluster/command/ops"
+	"mars/cluster/command/rules"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-func setSyncMode(ctx context.Context, j *job, m symlinktree.SyncMode) error {
-	return errorOf(j.client().SetSyncMode(ctx, string(j.Res),
-		admin.SyncModeOptions{Options: j.options(), Members: m.Members, Patience: m.Patience, MinCopies: optMinCopies.ifGiven(j)}))
+func setSyncMode(_ context.Context, j *job, m symlinktree.SyncMode) error {
+	minCopies, err := rules.GivenMinCopies(optMinCopies.ifGiven(j))
+	if err != nil {
+		return err
+	}
+	return ops.SetSyncMode(j.Session, m, minCopies)
 }
 
 func setSyncDurable(_ context.Context, j *job, on bool) error {

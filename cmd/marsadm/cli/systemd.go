@@ -236,7 +236,7 @@ func getSystemdUnit(_ context.Context, j *job) error {
 }
 
 // checkWant refuses to run the services on a host that is not the designated primary, unless forced. It is pure.
-func checkWant(t status.Tree, r symlinktree.Resource, want string, force bool) error {
+func checkWant(t symlinktree.Reader, r symlinktree.Resource, want string, force bool) error {
 	if start, _ := rules.Units(t, r); start == "" {
 		return refusal.New(fmt.Sprintf("marsadm set-systemd-unit %s START [STOP]", r), "it has no units")
 	}
@@ -313,7 +313,7 @@ func (j *job) generate(ctx context.Context) (replaced bool, err error) {
 // serviceAction returns what to do with the services on host: start or stop a unit. verb is empty if they belong to this host and its
 // device is missing: the device will appear, or marsd restarts and clients wait for it. marsd triggers systemd when the device is there.
 // It is pure.
-func serviceAction(t status.Tree, r symlinktree.Resource, host string) (verb, unit string) {
+func serviceAction(t symlinktree.Reader, r symlinktree.Resource, host string) (verb, unit string) {
 	start, stop := rules.Units(t, r)
 	want := schema.SystemdWant.Of(r).Get(t)
 	primary := schema.Primary.Of(r).Get(t)

@@ -13,31 +13,12 @@ import (
 // Functions for texts.
 var (
 	printable = status.Printable
-	size      = status.SizeText
-	span      = status.SpanText
-	ageText   = status.AgeText
+	size      = wording.SizeText
+	span      = wording.SpanText
+	ageText   = wording.AgeText
 	countOf   = wording.Count
 	manyNames = wording.Names
 )
-
-// wrapAt breaks a text into lines. The first one is indented by first, the others by rest.
-func wrapAt(first, text, rest string, width int) string {
-	var b strings.Builder
-	indent := first
-	line := indent
-	for w := range strings.FieldsSeq(text) {
-		if len(line) > len(indent) && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(w) > width {
-			b.WriteString(line + "\n")
-			indent = rest
-			line = indent
-		}
-		if len(line) > len(indent) {
-			line += " "
-		}
-		line += w
-	}
-	return b.String() + line + "\n"
-}
 
 // rate returns a number of bytes a second as text, "-" for 0.
 func rate(n int64) string {
@@ -133,7 +114,7 @@ func (t *table) write() {
 	for n, row := range t.rows {
 		line(func(i int) (string, string) { return row[i].text, t.page.paint(row[i].colour, row[i].text) })
 		if note := t.notes[n]; note != "" {
-			t.page.b.WriteString(wrapAt("  ", note, "    ", t.page.columns()))
+			t.page.b.WriteString(wording.Wrap("  ", note, "    ", t.page.columns()))
 		}
 	}
 }

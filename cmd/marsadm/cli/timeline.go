@@ -12,6 +12,7 @@ import (
 	"mars/cluster/model/history"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/storage/timeline"
 )
 
@@ -83,11 +84,11 @@ func showTimeline(ctx context.Context, j *job) error {
 	for _, m := range members {
 		p.b.WriteString(printable(fmt.Sprintf("%s %v", j.Res, m)) + "\n  retention: " + m.Wanted() + "\n")
 		if m.Problem != "" {
-			p.b.WriteString(wrapAt("  ", printable("shorter than the retention: "+m.Problem), "  ", p.columns()))
+			p.b.WriteString(wording.Wrap("  ", printable("shorter than the retention: "+m.Problem), "  ", p.columns()))
 		}
 	}
 	for _, a := range j.archives() {
-		p.b.WriteString(wrapAt("", printable(a.String()), "  ", p.columns()))
+		p.b.WriteString(wording.Wrap("", printable(a.String()), "  ", p.columns()))
 	}
 	switch {
 	case len(line.Points) > 0:

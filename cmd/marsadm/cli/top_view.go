@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/cluster/status/trend"
+	"mars/internal/format/wording"
 )
 
 // topCurve is the time that a curve covers. It is longer if the steps would be shorter than those of the recorded history.
@@ -185,7 +186,7 @@ func (m *top) renderDetail(width, height int) string {
 		if word, rest, ok := strings.Cut(text, ": "); ok && !strings.Contains(word, " ") { // whyText aligns labels in the same way
 			label, text = fmt.Sprintf("%-9s", word+":"), rest
 		}
-		lines = append(lines, strings.Split(strings.TrimSuffix(wrapAt(label, text, strings.Repeat(" ", len(label)), width), "\n"), "\n")...)
+		lines = append(lines, strings.Split(strings.TrimSuffix(wording.Wrap(label, text, strings.Repeat(" ", len(label)), width), "\n"), "\n")...)
 	}
 	m.scroll = min(m.scroll, max(0, len(lines)-height+1))
 	lines = lines[m.scroll:min(len(lines), m.scroll+height-1)]

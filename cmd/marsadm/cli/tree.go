@@ -13,6 +13,7 @@ import (
 	"mars/cmd/marsadm/macro"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -80,7 +81,7 @@ func (s *session) describeLinks(dirs []string) *treeBuilder {
 }
 
 // allDirs returns dir and all directories below it.
-func allDirs(t status.Tree, dir string) []string {
+func allDirs(t symlinktree.Reader, dir string) []string {
 	out := []string{dir}
 	for _, d := range t.Dirs(dir) {
 		out = append(out, allDirs(t, filepath.Join(dir, d))...)
@@ -151,7 +152,7 @@ func (b *treeBuilder) meaning(p schema.Place, text string) string {
 	switch v := decoded.(type) {
 	case symlinktree.Stamp:
 		if v != 0 {
-			return v.Time().In(b.c.Real.Location()).Format("2006-01-02 15:04:05") + ", " + age(max(0, b.c.Real.Sub(v.Time()))) + " ago"
+			return v.Time().In(b.c.Real.Location()).Format("2006-01-02 15:04:05") + ", " + wording.CompactSpan(max(0, b.c.Real.Sub(v.Time()))) + " ago"
 		}
 	case int64:
 		return numberMeaning(v, p.Row.Format.Unit)
@@ -160,13 +161,13 @@ func (b *treeBuilder) meaning(p schema.Place, text string) string {
 			return status.ErrnoText(text)
 		}
 	case symlinktree.Replay:
-		text = logText(v.Seq, v.Origin) + " up to " + status.HumanNumber(float64(v.Min))
+		text = logText(v.Seq, v.Origin) + " up to " + wording.HumanNumber(float64(v.Min))
 		if v.Len > 0 {
-			text += ", " + status.HumanNumber(float64(v.Len)) + " dirty"
+			text += ", " + wording.HumanNumber(float64(v.Len)) + " dirty"
 		}
 		return text
 	case symlinktree.Version:
-		return logText(v.Seq, v.Origin) + " has " + status.HumanNumber(float64(v.Pos))
+		return logText(v.Seq, v.Origin) + " has " + wording.HumanNumber(float64(v.Pos))
 	case lineage.Link:
 		return lineageMeaning(v)
 	}
@@ -179,9 +180,9 @@ func logText(seq int, origin string) string { return "log " + strconv.Itoa(seq) 
 func numberMeaning(n int64, unit schema.Unit) string {
 	switch {
 	case unit == schema.Bytes:
-		return status.HumanNumber(float64(n))
+		return wording.HumanNumber(float64(n))
 	case unit == schema.KiBPerSecond && n > 0:
-		return status.HumanNumber(float64(n*1024)) + "/s"
+		return wording.HumanNumber(float64(n*1024)) + "/s"
 	case unit == schema.Errno && n != 0:
 		return status.ErrnoText(strconv.FormatInt(n, 10))
 	}
@@ -193,7 +194,7 @@ func lineageMeaning(link lineage.Link) string {
 	if link.Prev.Log.IsZero() {
 		return "the first log"
 	}
-	text := "continues " + logText(link.Prev.Log.Seq, link.Prev.Log.Host) + " at " + status.HumanNumber(float64(link.Prev.Offset))
+	text := "continues " + logText(link.Prev.Log.Seq, link.Prev.Log.Host) + " at " + wording.HumanNumber(float64(link.Prev.Offset))
 	if link.Gap {
 		text += ", after writes that are in no log"
 	}
@@ -238,24 +239,6 @@ func (b *treeBuilder) pending(p schema.Place) string {
 	return ""
 }
 
-// age returns a duration in at most two units.
-func age(d time.Duration) string {
-	sign := ""
-	if d < 0 {
-		sign, d = "-", -d
-	}
-	s := int64(d / time.Second)
-	switch {
-	case s < 60:
-		return fmt.Sprintf("%s%ds", sign, s)
-	case s < 3600:
-		return fmt.Sprintf("%s%dm%02ds", sign, s/60, s%60)
-	case s < 86400:
-		return fmt.Sprintf("%s%dh%02dm", sign, s/3600, s/60%60)
-	}
-	return fmt.Sprintf("%s%dd%02dh", sign, s/86400, s/3600%24)
-}
-
 // text returns the links, a block for each directory.
 func (b *treeBuilder) text(root string) string {
 	var out strings.Builder
@@ -273,9 +256,9 @@ func (b *treeBuilder) text(root string) string {
 		if l.Meaning != "" {
 			value += "  (" + l.Meaning + ")"
 		}
-		when := age(time.Duration(l.Age*float64(time.Second))) + " ago"
+		when := wording.CompactSpan(time.Duration(l.Age*float64(time.Second))) + " ago"
 		if l.Age < 0 {
-			when = age(time.Duration(-l.Age*float64(time.Second))) + " AHEAD of the clock"
+			when = wording.CompactSpan(time.Duration(-l.Age*float64(time.Second))) + " AHEAD of the clock"
 		}
 		fmt.Fprintf(&out, "  %-*s  %s  [%s, %s]\n", width, filepath.Base(l.Path), value, l.Writer, when)
 		for _, note := range []struct{ what, text string }{{"pending", l.Pending}, {"BROKEN, ignored", l.Broken}} {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"mars/cluster/admin"
 	"mars/cluster/command/ops"
 	"mars/cluster/model/setting"
 	"mars/cluster/status"
@@ -41,7 +40,7 @@ func verifyVerbs() []verb {
 		help:    "cancel the running scrub",
 		about:   "The members remove their snapshots. Differences that were found stay reported.",
 		example: "marsadm verify-stop r0",
-		res:     oneRes, each: call((*admin.Client).StopVerify),
+		res:     oneRes, each: call(ops.StopVerify),
 	}, setVerb(setting.VerifyInterval, setVerifyInterval, verb{
 		help: "schedule a regular scrub, for example every 7d; 0 = never",
 		about: "INTERVAL is a duration such as 12h or 7d, or a number of seconds. The primary starts a scrub when " +
@@ -61,12 +60,14 @@ func verify(ctx context.Context, j *job) error {
 	if optKept.of(j) != "" {
 		return ops.RestoreKept(ctx, j.Session, optKept.of(j), optFromHost.of(j))
 	}
-	result, err := j.client().Verify(ctx, string(j.Res), admin.VerifyOptions{Options: j.options(), Repair: optRepair.of(j), From: optFromHost.of(j)})
+	ctx, cancel := j.deadline(ctx)
+	defer cancel()
+	copies, err := ops.Verify(ctx, j.Session, optRepair.of(j), optFromHost.of(j))
 	j.followInterval = 0 // there is no copy to follow
-	if j.result != nil && result.Copies != nil {
+	if j.result != nil && len(copies) > 0 {
 		resultMu.Lock()
 		defer resultMu.Unlock()
-		j.result.Verify = append(j.result.Verify, verifyJSON(string(j.Res), result.Copies))
+		j.result.Verify = append(j.result.Verify, verifyJSON(string(j.Res), copies))
 	}
 	return err
 }
@@ -88,20 +89,22 @@ type copyReport struct {
 	Repaired  int64                  `json:"repaired_bytes"`
 }
 
-func verifyJSON(res string, copies []admin.Copy) verifyReport {
+func verifyJSON(res string, copies []schema.VerifiedCopy) verifyReport {
 	r := verifyReport{Resource: res}
 	for _, c := range copies {
-		ranges := []schema.VerifiedRange{}
-		for _, g := range c.Ranges {
-			ranges = append(ranges, schema.VerifiedRange{Off: g.Offset, Len: g.Length, Device: g.Device})
+		one := copyReport{Host: c.Host, Outcome: string(c.Outcome), Reason: string(c.Reason), Text: c.Text,
+			Ranges: []schema.VerifiedRange{}, Repaired: c.Repaired}
+		if c.Defect != nil {
+			one.Different = c.Defect.Bytes
+			one.Ranges = append(one.Ranges, c.Defect.Ranges...)
 		}
-		r.Copies = append(r.Copies, copyReport{c.Host, c.Outcome, c.Reason, c.Text, c.Different, ranges, c.Repaired})
+		r.Copies = append(r.Copies, one)
 	}
 	return r
 }
 
-func setVerifyInterval(ctx context.Context, j *job, interval time.Duration) error {
-	return errorOf(j.client().SetVerifyInterval(ctx, string(j.Res), interval, j.options()))
+func setVerifyInterval(_ context.Context, j *job, interval time.Duration) error {
+	return ops.SetVerifyInterval(j.Session, interval)
 }
 
 // verified writes when each copy was last proven equal.

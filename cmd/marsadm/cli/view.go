@@ -18,6 +18,7 @@ import (
 	"mars/cluster/status"
 	"mars/cmd/marsadm/macro"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -25,7 +26,7 @@ import (
 
 var (
 	optMacro     = textOption(option{name: "macro", value: "TEXT", help: "evaluate this text of the macro language"})
-	optThreshold = newOption(status.DefaultThreshold, ParseSize, option{name: "threshold", value: "SIZE", repeated: replaces,
+	optThreshold = newOption(status.DefaultThreshold, parseSize, option{name: "threshold", value: "SIZE", repeated: replaces,
 		complete: offer("4096", "1M", "10M"), help: "give no hint about amounts below this size (10M)"})
 	optStuck = spanOption(defaults.Stuck, time.Second, option{name: "stuck-seconds", value: "SECONDS", repeated: replaces,
 		complete: offer("3600"), help: "report work as stuck after this long without progress (3600)"})
@@ -309,7 +310,7 @@ func (v *viewer) warnNode() {
 		s.Warn("%s cannot write its tree: %s; the state shown is out of date", s.Node, fault)
 	case node.NewsAge != nil && *node.NewsAge > status.FreshAge.Seconds():
 		s.Warn("no sign of life from marsd on %s for %s: it does not run, or hangs; the state shown is that old",
-			s.Node, status.HumanSeconds(*node.NewsAge))
+			s.Node, wording.HumanSeconds(*node.NewsAge))
 	}
 	for _, b := range node.Broken {
 		s.Warn("broken link is ignored: %s; set it again", b.Error)

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
 	"mars/cluster/command/rules"
 	"mars/cluster/model/refusal"
 	"mars/cluster/status"
@@ -47,12 +47,13 @@ func volumeVerbs() []verb {
 }
 
 // parseVolumeDisk reads the DISK of a further volume, which is a path or the size of a file.
-func parseVolumeDisk(res, name, word string) (admin.VolumeDisk, error) {
-	a, err := parseDiskArgs(res, []string{word})
-	if a.FileSize > 0 {
-		a.Path = ""
+func parseVolumeDisk(res, name, word string) (rules.Disk, error) {
+	disk, err := parseDiskArgs(res, []string{word})
+	if disk.FileSize > 0 {
+		disk.Path = ""
 	}
-	return admin.VolumeDisk{Name: name, Disk: a.Path, FileSize: a.FileSize}, err
+	disk.Volume = name
+	return disk, cmp.Or(err, rules.CheckVolumeName(name))
 }
 
 // cutVolumeWord splits a word NAME=DISK. A path is no such word, even if it contains that sign.
@@ -64,7 +65,7 @@ func cutVolumeWord(word string) (name, disk string, ok bool) {
 }
 
 // cutVolumeDisks separates the words NAME=DISK from the other words.
-func cutVolumeDisks(res string, words []string) (rest []string, disks []admin.VolumeDisk, err error) {
+func cutVolumeDisks(res string, words []string) (rest []string, disks []rules.Disk, err error) {
 	for _, word := range words {
 		name, disk, ok := cutVolumeWord(word)
 		if !ok {
@@ -80,35 +81,53 @@ func cutVolumeDisks(res string, words []string) (rest []string, disks []admin.Vo
 	return rest, disks, nil
 }
 
-func addVolume(ctx context.Context, j *job) (err error) {
-	o := admin.VolumeOptions{Options: j.options(), FromResource: optFromResource.of(j)}
-	o.Name = j.args[0]
+func addVolume(ctx context.Context, j *job) error {
+	name, other := j.args[0], optFromResource.of(j)
+	hasDisk := len(j.args) > 1
 	switch {
-	case optFromResource.given(j) && o.FromResource == "":
+	case optFromResource.given(j) && other == "":
 		return refusal.Usage("add-volume: --from-resource is empty")
-	case optSize.given(j) && len(j.args) > 1:
+	case optSize.given(j) && hasDisk:
 		return refusal.Usage("add-volume: give either a disk or --size")
+	case other != "" && (hasDisk || optSize.given(j)):
+		return refusal.Usage("add-volume: give either a disk or a resource")
 	case optSize.given(j):
-		if o.Size, err = parseWantedSize(optSize.of(j)); err != nil {
+		size, err := parseWantedSize(optSize.of(j))
+		if err != nil {
 			return err
 		}
-	case o.FromResource == "" && len(j.args) == 1:
+		return ops.AddPoolVolume(ctx, j.Session, ops.NewVolume{Name: name, Size: size})
+	case other == "" && !hasDisk:
 		return refusal.Usage("add-volume needs a disk, --size or --from-resource")
-	case len(j.args) > 1:
-		if o.VolumeDisk, err = parseVolumeDisk(string(j.Res), o.Name, j.args[1]); err != nil {
+	}
+	if proceed, err := j.Admit(rules.Access{}); !proceed { // outside of pools, only a member can add a volume
+		return err
+	}
+	if other != "" {
+		return ops.AbsorbResource(ctx, j.Session, name, symlinktree.Resource(other))
+	}
+	return j.addVolumeOnDisk(ctx, name, j.args[1:])
+}
+
+// addVolumeOnDisk adds a volume with the words DISK [SIZE].
+func (j *job) addVolumeOnDisk(ctx context.Context, name string, words []string) error {
+	disk, err := parseVolumeDisk(string(j.Res), name, words[0])
+	if err != nil {
+		return err
+	}
+	if len(words) > 1 {
+		if disk.Size, err = parseWantedSize(words[1]); err != nil {
 			return err
 		}
 	}
-	if len(j.args) > 2 {
-		if o.Size, err = parseWantedSize(j.args[2]); err != nil {
-			return err
-		}
+	if err := disk.Check(); err != nil {
+		return err
 	}
-	return errorOf(j.client().AddVolume(ctx, string(j.Res), o))
+	return ops.AddVolume(ctx, j.Session, disk)
 }
 
 func removeVolume(ctx context.Context, j *job) error {
-	return errorOf(j.client().RemoveVolume(ctx, string(j.Res), j.args[0], j.options()))
+	return ops.RemovePoolVolume(ctx, j.Session, j.args[0])
 }
 
 // cutVolume takes the name of a volume from the word RES.NAME of a verb that accepts one, and returns RES.

@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 
-	"mars/cluster/admin"
+	"mars/cluster/command/ops"
 )
 
 func waitVerbs() []verb {
@@ -32,24 +32,19 @@ func waitVerbs() []verb {
 		name: "wait-umount", args: "RES",
 		help:    "wait until the device is not in use any more",
 		example: "marsadm wait-umount r0 && marsadm secondary r0",
-		res:     oneRes, anyResource: true, each: waitUmount,
+		res:     oneRes, anyResource: true, each: call(ops.WaitUnused),
 	}}
 }
 
 func waitCluster(wholeTrees bool) func(context.Context, *session, []string) error {
 	return func(ctx context.Context, s *session, args []string) error {
-		_, err := s.client().WaitCluster(ctx, admin.WaitClusterOptions{Options: s.options(), Resources: listOf(args),
-			WholeTrees: wholeTrees})
+		_, err := ops.WaitCluster(ctx, s.Session, listOf(args), wholeTrees)
 		return err
 	}
 }
 
 func waitResource(ctx context.Context, j *job) error {
-	return j.client().Wait(ctx, string(j.Res), j.args[0], j.options())
-}
-
-func waitUmount(ctx context.Context, j *job) error {
-	return j.client().WaitUnused(ctx, string(j.Res), j.options())
+	return ops.WaitResource(ctx, j.Session, j.args[0])
 }
 
 func conditions() []string {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 )
 
 func explainVerbs() []verb {
@@ -145,7 +146,7 @@ func reasonsText(list []reason, withLinks bool) string {
 		if withLinks && e.Value != "" {
 			says := e.Link + " = " + e.Value
 			if e.Since != nil {
-				says += ", for " + status.SpanText(*e.Since)
+				says += ", for " + wording.SpanText(*e.Since)
 			}
 			line("link", says)
 		}

@@ -31,8 +31,8 @@ type Macro struct {
 	Text *Program
 }
 
-// ErrUnknown is wrapped by the error of Eval for a name that no macro has.
-var ErrUnknown = errors.New("unknown macro")
+// errUnknown is wrapped by the error of Eval for a name that no macro has.
+var errUnknown = errors.New("unknown macro")
 
 // canonical returns the form in which names are compared: lower case, without '-' and '_'.
 func canonical(name string) string { return strings.ToLower(separators.Replace(name)) }

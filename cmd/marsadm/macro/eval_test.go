@@ -86,7 +86,7 @@ func TestPrimitives(t *testing.T) {
 			t.Errorf("%s = %q, %v, want %q", expr, got, err, want)
 		}
 	}
-	if _, err := c.Eval("no-such-thing"); !errors.Is(err, ErrUnknown) {
+	if _, err := c.Eval("no-such-thing"); !errors.Is(err, errUnknown) {
 		t.Errorf("unknown macro: %v", err)
 	}
 }

@@ -6,22 +6,23 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 )
 
 // shortPair is "(24/64)MiB": whole units, cut off.
 func shortPair(a, b int64) string {
-	name, bytes := status.UnitOf(float64(max(a, b)))
+	name, bytes := wording.UnitOf(float64(max(a, b)))
 	return fmt.Sprintf("(%d/%d)%s", int64(float64(a)/bytes), int64(float64(b)/bytes), name)
 }
 
 // shortRate is "10.00 MiB".
 func shortRate(n float64) string {
-	name, bytes := status.UnitOf(n)
+	name, bytes := wording.UnitOf(n)
 	return fmt.Sprintf("%.2f %s", n/bytes, name)
 }
 
-// Progress draws the bar "[===>:::...]" for a size of hi: '=' up to lo, ':' up to mid, '.' for the rest.
-func Progress(width int, lo, mid, hi int64) string {
+// progress draws the bar "[===>:::...]" for a size of hi: '=' up to lo, ':' up to mid, '.' for the rest.
+func progress(width int, lo, mid, hi int64) string {
 	part := func(n int64, less float64) int {
 		if hi <= 0 || n <= 0 {
 			return 0

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 )
 
 func TestHumanNumber(t *testing.T) {
@@ -26,7 +27,7 @@ func TestHumanNumber(t *testing.T) {
 		{"24.000/64.000 MiB", []float64{24 << 20, 64 << 20}},
 		{"0.001/1.000 MiB", []float64{1024, 1 << 20}},
 	} {
-		if got := status.HumanNumber(c.n...); got != c.want {
+		if got := wording.HumanNumber(c.n...); got != c.want {
 			t.Errorf("%v: %s, want %s", c.n, got, c.want)
 		}
 	}
@@ -34,7 +35,7 @@ func TestHumanNumber(t *testing.T) {
 
 func TestHumanSeconds(t *testing.T) {
 	for s, want := range map[float64]string{0: "00:00:00", 59.9: "00:00:59", 7200: "02:00:00", 400000: "111:06:40", -1: "--:--:--"} {
-		if got := status.HumanSeconds(s); got != want {
+		if got := wording.HumanSeconds(s); got != want {
 			t.Errorf("%v: %s, want %s", s, got, want)
 		}
 	}
@@ -56,7 +57,7 @@ func TestProgress(t *testing.T) {
 		{"[>]", 0, 0, 0},
 		{"[>]", -5, -3, -1},
 	} {
-		if got := Progress(20, c.lo, c.mid, c.hi); got != c.want {
+		if got := progress(20, c.lo, c.mid, c.hi); got != c.want {
 			t.Errorf("%d %d %d: %s, want %s", c.lo, c.mid, c.hi, got, c.want)
 		}
 	}

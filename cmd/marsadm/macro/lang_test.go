@@ -130,7 +130,7 @@ func TestLanguageErrors(t *testing.T) {
 			t.Errorf("%.60s: %T has no position", c.text, err)
 		}
 	}
-	if _, err := evaluate(t, langContext(t), "%nosuch{}"); !errors.Is(err, ErrUnknown) {
+	if _, err := evaluate(t, langContext(t), "%nosuch{}"); !errors.Is(err, errUnknown) {
 		t.Errorf("%v is not ErrUnknown", err)
 	}
 }

@@ -4,13 +4,14 @@ import (
 	"embed"
 	"errors"
 	"fmt"
-	"mars/internal/format/input"
 	"os"
 	"path/filepath"
 	"sort"
 	"strings"
 	"sync"
 	"syscall"
+
+	"mars/internal/format/input"
 )
 
 // maxFile is the maximum size of a macro file in bytes.
@@ -94,7 +95,7 @@ type definition struct {
 // replaces it.
 const primitivePrefix = "primitive-"
 
-// find looks a name up. The error of an unknown name wraps ErrUnknown.
+// find looks a name up. The error of an unknown name wraps errUnknown.
 func (l *Library) find(name string) (definition, error) {
 	base, builtinOnly := strings.CutPrefix(name, primitivePrefix)
 	m, known := table()[canonical(base)]
@@ -106,7 +107,7 @@ func (l *Library) find(name string) (definition, error) {
 	}
 	switch {
 	case !known:
-		e := &UnknownError{Name: name}
+		e := &unknownError{Name: name}
 		if near := Nearest(base); near != "" {
 			e.Near = near
 		}
@@ -172,13 +173,13 @@ func (l *Library) PerHost(name string) bool {
 	return d.macro.Args == "" || strings.HasPrefix(d.macro.Args, "{host}")
 }
 
-// UnknownError is the error for a name that no macro has.
-type UnknownError struct {
+// unknownError is the error for a name that no macro has.
+type unknownError struct {
 	Name string
 	Near string // a macro of a similar name, or empty
 }
 
-func (e *UnknownError) Error() string {
+func (e *unknownError) Error() string {
 	s := fmt.Sprintf("unknown macro %q", e.Name)
 	if e.Near != "" {
 		s += fmt.Sprintf(" (did you mean %s?)", e.Near)
@@ -186,8 +187,8 @@ func (e *UnknownError) Error() string {
 	return s
 }
 
-// Is makes errors.Is(err, ErrUnknown) true.
-func (e *UnknownError) Is(target error) bool { return target == ErrUnknown }
+// Is makes errors.Is(err, errUnknown) true.
+func (e *unknownError) Is(target error) bool { return target == errUnknown }
 
 // Nearest returns the name of the most similar macro, "" if none is similar.
 func Nearest(name string) string {

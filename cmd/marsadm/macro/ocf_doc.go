@@ -1,7 +1,8 @@
 package macro
 
-// This part of the package has the rules of the resource agent for Pacemaker (packaging/ocf/device). Read collects the facts about
-// one resource on this node, and Decide turns them into a State, which `marsadm view-ocf-state` prints for the agent.
+// The code in ocf*.go has the rules of the resource agent for Pacemaker (packaging/ocf/device). Read collects the facts
+// about one resource on this node, and Decide turns them into a State, which `marsadm view-ocf-state` prints for the
+// agent.
 //
 // # Guarantees
 //

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"mars/cluster/status"
 	"mars/internal/format/input"
+	"mars/internal/format/wording"
 )
 
 // OCFOrder is the state that Pacemaker expects. The tree does not have it: marsd replicates also while the clone is stopped.
@@ -212,7 +212,7 @@ func primaryScore(f OCFFacts, order OCFOrder) (int, string) {
 
 func replicaScore(f OCFFacts, maxLoss string) (int, string) {
 	p := f.Primary
-	lacks := "lacks " + status.HumanNumber(float64(f.Lacks)) + " written on " + f.Primary.Host
+	lacks := "lacks " + wording.HumanNumber(float64(f.Lacks)) + " written on " + f.Primary.Host
 	limit, err := input.SpanIn(maxLoss, time.Second)
 	atRisk := f.Lacks > 0 && !f.Replicated // a failover fetches what other replicas have
 	exceedsLimit := maxLoss != "" && (limit == 0 || f.Loss < 0 || f.Loss > limit)

@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // replicaLines returns a line for each other member that gets no data, with the reason, and for each delayed replica.
@@ -16,7 +17,7 @@ func (c *Context) replicaLines(host string) string {
 	var b strings.Builder
 	for _, m := range status.Members(c.Tree, c.Res) {
 		if delay := schema.ReplayDelay.Of(c.Resource(), m).Get(c.Tree); delay > 0 && m != c.Designated() {
-			fmt.Fprintf(&b, "     Replica %s: stays %s behind on purpose (set-replay-delay)\n", m, status.SpanText(float64(delay)))
+			fmt.Fprintf(&b, "     Replica %s: stays %s behind on purpose (set-replay-delay)\n", m, wording.SpanText(float64(delay)))
 		}
 	}
 	for _, r := range c.Replicas(host) {
@@ -33,7 +34,7 @@ func (c *Context) replicaLines(host string) string {
 		case r.NewsAge == nil:
 			fmt.Fprintf(&b, "     Replica %s: no contact yet\n", r.Host)
 		default:
-			fmt.Fprintf(&b, "     Replica %s: silent for %s\n", r.Host, status.HumanSeconds(*r.NewsAge))
+			fmt.Fprintf(&b, "     Replica %s: silent for %s\n", r.Host, wording.HumanSeconds(*r.NewsAge))
 		}
 	}
 	return b.String()

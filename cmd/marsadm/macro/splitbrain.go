@@ -9,6 +9,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/value"
+	"mars/internal/format/wording"
 )
 
 // SplitLines returns the message about a split brain or an unknown history, nil if there is neither.
@@ -23,7 +24,7 @@ func (c *Context) SplitLines(s status.Split) []string {
 	age := ""
 	if rep, err := value.ParseReplay(after + ",0"); err == nil {
 		if st := c.ForkStamp(rep); st > 0 {
-			age = " age ~" + status.HumanSeconds(c.Age(st).Seconds())
+			age = " age ~" + wording.HumanSeconds(c.Age(st).Seconds())
 		}
 	}
 	out := []string{fmt.Sprintf("SPLIT BRAIN of resource '%s' after logfile '%s'%s", c.Res, after, age)}
@@ -37,7 +38,7 @@ func (c *Context) SplitLines(s status.Split) []string {
 	for i, h := range []string{s.Host1, s.Host2} {
 		amount := []int64{s.Amount1, s.Amount2}[i]
 		line := fmt.Sprintf("   host%d = '%s'%s logfile_amount='%d' (%s)",
-			i+1, h, c.splitRole(h), amount, status.HumanNumber(float64(amount)))
+			i+1, h, c.splitRole(h), amount, wording.HumanNumber(float64(amount)))
 		if at := slices.IndexFunc(sides, func(side []string) bool { return slices.Contains(side, h) }); at >= 0 {
 			line += sameSide(sides[at], h)
 			sides = slices.Delete(sides, at, at+1)
@@ -76,7 +77,7 @@ func (c *Context) splitRole(h string) string {
 	case !k.Heard:
 		b.WriteString(" unreachable")
 	case k.Silence > c.Window:
-		b.WriteString(" interrupted ~" + status.HumanSeconds(k.Silence.Seconds()))
+		b.WriteString(" interrupted ~" + wording.HumanSeconds(k.Silence.Seconds()))
 	}
 	return b.String()
 }

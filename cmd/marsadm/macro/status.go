@@ -7,6 +7,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 )
 
 // commstate returns how long the designated primary has been unreachable, "" if that is shorter than Window or unknown.
@@ -16,7 +17,7 @@ func (c *Context) commstate() string {
 		return ""
 	}
 	if k := c.Contact(p); k.Heard && k.Silence >= c.Window {
-		return status.HumanSeconds(k.Silence.Seconds())
+		return wording.HumanSeconds(k.Silence.Seconds())
 	}
 	return ""
 }
@@ -41,7 +42,7 @@ func (c *Context) deviceStats(host string) string {
 		parts = append(parts, fmt.Sprintf("%d Flying", n))
 		if done, ok := schema.SlowRequest.Of(c.Resource(), host).Lookup(c.Tree); ok {
 			if age := c.Since(done, schema.SlowRequest.Of(c.Resource(), host).Path); age >= c.Window {
-				parts = append(parts, "HANGING age: "+status.HumanSeconds(age.Seconds()))
+				parts = append(parts, "HANGING age: "+wording.HumanSeconds(age.Seconds()))
 			}
 		}
 	}
@@ -54,14 +55,14 @@ func (c *Context) hints(host string) string {
 	for _, v := range c.Volumes(host) {
 		unused, possible := c.SpareSpace(v)
 		if unused > 0 {
-			fmt.Fprintf(&b, "     Hint: you are wasting %s on disk %s\n", status.HumanNumber(float64(unused)), v.Disk)
+			fmt.Fprintf(&b, "     Hint: you are wasting %s on disk %s\n", wording.HumanNumber(float64(unused)), v.Disk)
 		}
 		if kind := "resource"; possible > 0 {
 			if v.Name != volume.First {
 				kind = "volume"
 			}
 			fmt.Fprintf(&b, "     Hint: marsadm resize would increase %s %s by %s\n",
-				kind, v.DeviceName, status.HumanNumber(float64(possible)))
+				kind, v.DeviceName, wording.HumanNumber(float64(possible)))
 		}
 	}
 	return b.String()
@@ -86,7 +87,7 @@ func (c *Context) ResourceHeading() string {
 	if !status.IsMember(c.Tree, c.Res, c.Host) {
 		kind = "guest"
 	}
-	return fmt.Sprintf("--------- %s %s %s %s\n", kind, c.Res, status.HumanNumber(float64(c.Size())), c.counts())
+	return fmt.Sprintf("--------- %s %s %s %s\n", kind, c.Res, wording.HumanNumber(float64(c.Size())), c.counts())
 }
 
 // features parses the value "F,S,0xMASK" of a features link.

@@ -5,6 +5,7 @@ import (
 
 	"mars/cluster/model/failover"
 	"mars/cluster/status"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -23,7 +24,7 @@ func (c *Context) syncModeLine() string {
 		line += " (in force: " + *m.Active + ")"
 	}
 	if m.Degraded != nil {
-		line += " degraded: " + status.HumanSeconds(*m.Degraded)
+		line += " degraded: " + wording.HumanSeconds(*m.Degraded)
 	}
 	if m.Waiting > 0 {
 		line += fmt.Sprintf(" waiting: %d", m.Waiting)

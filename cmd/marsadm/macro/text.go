@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"mars/cluster/status"
+	"mars/internal/format/wording"
 )
 
 var textBuiltins = map[string]builtin{
@@ -33,9 +33,9 @@ var textBuiltins = map[string]builtin{
 	"human-rate": eager("{number}", 1, func(_ *machine, a Args) (string, error) { return shortRate(toNumber(a[0])), nil }),
 	"human-seconds": eager("{seconds}", 1, func(_ *machine, a Args) (string, error) {
 		if strings.TrimSpace(a[0]) == "" {
-			return status.HumanSeconds(-1), nil
+			return wording.HumanSeconds(-1), nil
 		}
-		return status.HumanSeconds(min(toNumber(a[0]), 1e15)), nil
+		return wording.HumanSeconds(min(toNumber(a[0]), 1e15)), nil
 	}),
 	"progress": eager("{length}{min}{mid}{max}", 0, func(m *machine, a Args) (string, error) {
 		width := toInt(a.At(0, "20"))
@@ -43,11 +43,11 @@ var textBuiltins = map[string]builtin{
 			return "", &expectedError{fmt.Sprintf("length %d", width), "0 to 1000"}
 		}
 		if len(a) >= 4 {
-			return Progress(int(width), toInt(a[1]), toInt(a[2]), toInt(a[3])), nil
+			return progress(int(width), toInt(a[1]), toInt(a[2]), toInt(a[3])), nil
 		}
 		c := m.context()
 		am := c.Amounts(c.Host)
-		return Progress(int(width), am.ReplayPos, am.FetchPos, am.WorkSize), nil
+		return progress(int(width), am.ReplayPos, am.FetchPos, am.WorkSize), nil
 	}),
 }
 
@@ -210,7 +210,7 @@ func humanNumbers(_ *machine, a Args) (string, error) {
 		nums = append(nums, f)
 		most = max(most, f)
 	}
-	name, bytes := status.UnitOf(most)
+	name, bytes := wording.UnitOf(most)
 	if a[0] != "" {
 		u, ok := fixedUnits[a[0]]
 		if !ok {

@@ -85,7 +85,7 @@ func (m memTree) Dirs(dir string) []string {
 }
 
 // testContext returns a context at second 10000.
-func testContext(tree status.Tree, host string, logs ...string) *Context {
+func testContext(tree symlinktree.Reader, host string, logs ...string) *Context {
 	return &Context{Context: status.Context{
 		Tree: tree, Node: "a", Host: host, Res: "r", Now: 10000e9, Real: time.Unix(10000, 0).UTC(),
 		Window: time.Minute, Stuck: time.Hour, Threshold: 10 << 20,

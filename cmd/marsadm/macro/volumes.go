@@ -7,6 +7,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
+	"mars/internal/format/wording"
 	"mars/symlinktree"
 )
 
@@ -83,7 +84,7 @@ func (c *Context) volumeLines(host string) string {
 	}
 	var b strings.Builder
 	for _, v := range list {
-		fmt.Fprintf(&b, "     Volume %s: %s, %s", v.DeviceName, status.HumanNumber(float64(v.SizeBytes)), v.StateText())
+		fmt.Fprintf(&b, "     Volume %s: %s, %s", v.DeviceName, wording.HumanNumber(float64(v.SizeBytes)), v.StateText())
 		if n := orZero(v.BlockSize); n != 0 && n != symlinktree.DefaultBlockSize {
 			fmt.Fprintf(&b, ", block size %d", n)
 		}

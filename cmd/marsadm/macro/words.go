@@ -6,6 +6,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/schema"
+	"mars/internal/format/wording"
 )
 
 // wordMacros return words and lines for screens. The texts in views/ arrange them.
@@ -67,27 +68,27 @@ func (c *Context) syncLine(host string) string {
 	pos, size := c.SyncAmounts(host)
 	rate := c.Rate(host, "sync")
 	return fmt.Sprintf("       > sync: %s rate: %s/sec  remaining: %s hrs\n",
-		status.HumanNumber(float64(pos), float64(size)), status.HumanNumber(float64(rate)),
-		status.HumanSeconds(status.Remain(size-pos, rate)))
+		wording.HumanNumber(float64(pos), float64(size)), wording.HumanNumber(float64(rate)),
+		wording.HumanSeconds(status.Remain(size-pos, rate)))
 }
 
 // restLine returns a line about what is left to fetch or to replay, with its age and lag if they are long.
 func (c *Context) restLine(host, what string, rest, rate int64, per, hrs string) string {
-	out := fmt.Sprintf("       > %s: %s", what, status.HumanNumber(float64(rest)))
+	out := fmt.Sprintf("       > %s: %s", what, wording.HumanNumber(float64(rest)))
 	if rest > 0 {
 		age := c.Age(c.StampOf(host, what))
 		if age >= c.Window {
-			out += " age: " + status.HumanSeconds(age.Seconds())
+			out += " age: " + wording.HumanSeconds(age.Seconds())
 		}
 		if lag, known := c.Lag(host, what); what == "fetch" && known && lag >= c.Window.Seconds() {
-			out += " lag: " + status.HumanSeconds(lag)
+			out += " lag: " + wording.HumanSeconds(lag)
 		}
 		if what == "fetch" && age > c.Stuck && c.Warn != nil {
-			c.Warn(fmt.Sprintf("replay of %s appears to be stuck for ~%s", c.Res, status.HumanSeconds(age.Seconds())))
+			c.Warn(fmt.Sprintf("replay of %s appears to be stuck for ~%s", c.Res, wording.HumanSeconds(age.Seconds())))
 		}
 	}
 	return out + fmt.Sprintf(" rate: %s/%s remaining: %s%s\n",
-		status.HumanNumber(float64(rate)), per, status.HumanSeconds(status.Remain(rest, rate)), hrs)
+		wording.HumanNumber(float64(rate)), per, wording.HumanSeconds(status.Remain(rest, rate)), hrs)
 }
 
 func (c *Context) diskstateShort(host string) string {

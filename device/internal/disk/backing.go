@@ -30,8 +30,8 @@ var (
 	ErrTooSmall = errors.New("too small")
 )
 
-// MinSize is the smallest disk that Open accepts, in bytes.
-const MinSize = 4096
+// minSize is the smallest disk that Open accepts, in bytes.
+const minSize = 4096
 
 // backing is the disk of one volume: a block device or a regular file, which no other process uses. Its
 // methods named Blocking have no deadline.
@@ -145,8 +145,8 @@ func openBacking(fsys vfs.FS, path string, deadline time.Duration) (_ *backing, 
 	if d.fd >= 0 && d.block {
 		d.probeBlockDevice()
 	}
-	if n := d.Size(); n < MinSize {
-		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, MinSize)
+	if n := d.Size(); n < minSize {
+		return nil, fmt.Errorf("open disk %s: %w: %d bytes, need at least %d", path, ErrTooSmall, n, minSize)
 	}
 	d.prepareCachedReads()
 	return d, nil

@@ -118,7 +118,7 @@ func TestWriteLock(t *testing.T) {
 
 // A disk on tmpfs never has to wait.
 func TestTryReadOnTmpfs(t *testing.T) {
-	cycle, d := cycleOnFile(t, testutil.Tmpfs(t), MinSize, 0)
+	cycle, d := cycleOnFile(t, testutil.Tmpfs(t), minSize, 0)
 	must(t, cycle.Write([]byte{1}, 1))
 	if got := make([]byte, 2); !d.TryReadAt(got, 0) || got[1] != 1 {
 		t.Errorf("TryReadAt has refused, or has read %v", got)

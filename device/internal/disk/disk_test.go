@@ -37,7 +37,7 @@ func TestOpenDiskRefusals(t *testing.T) {
 	_, err = Open(vfs.OS, "/dev/null")
 	wantErr(t, err, ErrNotDisk, "/dev/null")
 	small := filepath.Join(dir, "small")
-	must(t, os.WriteFile(small, make([]byte, MinSize-1), 0o600))
+	must(t, os.WriteFile(small, make([]byte, minSize-1), 0o600))
 	_, err = Open(vfs.OS, small)
 	wantErr(t, err, ErrTooSmall, "4095 bytes")
 }
@@ -143,7 +143,7 @@ func TestDiscardFreesSpace(t *testing.T) {
 func TestErrorNamesLink(t *testing.T) {
 	dir := t.TempDir()
 	link, target := filepath.Join(dir, "wal"), filepath.Join(dir, "dm-3")
-	if err := errors.Join(os.WriteFile(target, make([]byte, MinSize), 0o600), os.Symlink(target, link)); err != nil {
+	if err := errors.Join(os.WriteFile(target, make([]byte, minSize), 0o600), os.Symlink(target, link)); err != nil {
 		t.Fatal(err)
 	}
 	d, err := Open(vfs.OS, link)
@@ -151,7 +151,7 @@ func TestErrorNamesLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	if _, err := d.ReadAt(make([]byte, 512), MinSize); err == nil || !strings.Contains(err.Error(), " "+link+" ("+target+")") {
+	if _, err := d.ReadAt(make([]byte, 512), minSize); err == nil || !strings.Contains(err.Error(), " "+link+" ("+target+")") {
 		t.Errorf("a read after the end gives %v, want an error with both paths", err)
 	}
 }

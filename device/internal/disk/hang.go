@@ -28,7 +28,7 @@ const secondDeadline = time.Second
 
 // calls watches the system calls on one disk. Reads and writes are separate, because a frozen file system still reads.
 type calls struct {
-	reading, writing Watchdog
+	reading, writing watchdog
 
 	owner   atomic.Pointer[watcher]
 	answers atomic.Uint64 // writes and flushes that have returned
@@ -62,7 +62,7 @@ func (c *calls) deadline() time.Duration { return c.owner.Load().deadline }
 
 func (d *backing) watchCalls(deadline time.Duration) {
 	d.owner.Store(&watcher{deadline, func() {}})
-	for _, w := range []*Watchdog{&d.reading, &d.writing} {
+	for _, w := range []*watchdog{&d.reading, &d.writing} {
 		w.Overdue, w.Changed = d.overdue, func() { d.owner.Load().changed() }
 		w.Deadline = func() time.Duration {
 			if d.hang() != nil {
@@ -138,7 +138,7 @@ func (d *backing) WriteAt(p []byte, off int64) (int, error) {
 }
 
 // advise gives the kernel a hint, unless the disk hangs.
-func advise(w *Watchdog, hint func()) {
+func advise(w *watchdog, hint func()) {
 	_ = w.Run(func() error { hint(); return nil })
 }
 
@@ -173,7 +173,7 @@ func openWithin(fsys vfs.FS, path string, deadline time.Duration) (*backing, err
 	if hang, ok := unfinished.Load(key); ok {
 		return nil, hang.(error)
 	}
-	w := Watchdog{Deadline: func() time.Duration { return deadline }, Overdue: func() error { return report.Hanging(path, deadline) }}
+	w := watchdog{Deadline: func() time.Duration { return deadline }, Overdue: func() error { return report.Hanging(path, deadline) }}
 	var opened *backing
 	err := w.Run(func() (err error) {
 		opened, err = openBacking(fsys, path, deadline)
@@ -208,7 +208,7 @@ func (d *backing) closeAfter(awaitUsers func()) error {
 		d.key.finishLater(hang, func() { _ = finish() }) // no caller relies on its writes
 		return nil
 	}
-	w := Watchdog{Deadline: d.deadline, Overdue: d.overdue, Progress: d.progress}
+	w := watchdog{Deadline: d.deadline, Overdue: d.overdue, Progress: d.progress}
 	err := w.Run(finish)
 	if report.IsHang(err) {
 		d.key.finishLater(err, w.Close)

@@ -15,7 +15,7 @@ import (
 // sealedImage returns a closed image file with its final times.
 func sealedImage(t *testing.T) (path string, times []scrubsums.ImageTimes) {
 	path = filepath.Join(t.TempDir(), "image")
-	must(t, os.WriteFile(path, make([]byte, MinSize), 0o600))
+	must(t, os.WriteFile(path, make([]byte, minSize), 0o600))
 	d := openDisk(t, path)
 	defer d.Close()
 	must(t, d.ProbeImages())
@@ -44,7 +44,7 @@ func TestMappedWriteChangesImageTimes(t *testing.T) {
 	path, sealed := sealedImage(t)
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	must(t, err)
-	content, err := unix.Mmap(int(file.Fd()), 0, MinSize, unix.PROT_WRITE, unix.MAP_SHARED)
+	content, err := unix.Mmap(int(file.Fd()), 0, minSize, unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
 	content[0] = 1
 	must(t, unix.Munmap(content))

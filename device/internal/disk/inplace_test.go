@@ -10,7 +10,7 @@ import (
 )
 
 func TestLocateOnVolumes(t *testing.T) {
-	const size = 2 * MinSize
+	const size = 2 * minSize
 	_, d := cycleOnFile(t, testutil.Tmpfs(t), size, 0)
 	_, wal := cycleOnFile(t, testutil.Tmpfs(t), size, 0)
 	layout := volume.Layout{{Len: size}, {Volume: "wal", Len: size}, {Hole: true, Len: size}}

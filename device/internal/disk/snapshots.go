@@ -63,7 +63,7 @@ func (s snapshotDisk) Extent(off, end int64) (length int64, hole bool) {
 	return length, hole
 }
 
-// Removed makes snapshotDisk a snapshot.VolumeDisk.
+// Removed makes snapshotDisk a snapshot.volumeDisk.
 func (s snapshotDisk) Removed(off int64) bool { return s.d.isHole(off) }
 
 func (s snapshotDisk) Prefetch(off, length int64) { s.d.Prefetch(off, length) }

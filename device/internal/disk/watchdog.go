@@ -9,15 +9,14 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This part of the package gives a deadline to system calls that cannot be interrupted, so that a hanging disk does not block
-// marsd.
+// This file gives a deadline to system calls that cannot be interrupted, so that a hanging disk does not block marsd.
 
 // maxTick is the most by which a hang is noticed late. Ages are counted in ticks, so a pause of the process is no hang.
 const maxTick = 500 * time.Millisecond
 
-// Watchdog watches calls of one kind. When one passes the deadline, it refuses further calls until all running ones have
+// watchdog watches calls of one kind. When one passes the deadline, it refuses further calls until all running ones have
 // returned. So a late call never overtakes a newer one. It is safe for concurrent use.
-type Watchdog struct {
+type watchdog struct {
 	Deadline func() time.Duration
 	Overdue  func() error // returns the error of a hang
 	// Progress, if not nil, returns a number that changes while the device works. The deadline counts from its last change.
@@ -43,12 +42,12 @@ type Watchdog struct {
 type watchedCall time.Duration
 
 // Begin registers a call that the present goroutine makes, and for which it may wait forever. End follows unless it fails.
-func (w *Watchdog) Begin() (watchedCall, error) {
+func (w *watchdog) Begin() (watchedCall, error) {
 	c, _, err := w.begin()
 	return c, err
 }
 
-func (w *Watchdog) begin() (c watchedCall, overdue <-chan struct{}, err error) {
+func (w *watchdog) begin() (c watchedCall, overdue <-chan struct{}, err error) {
 	w.mu.Lock()
 	switch {
 	case w.hang != nil:
@@ -74,7 +73,7 @@ func (w *Watchdog) begin() (c watchedCall, overdue <-chan struct{}, err error) {
 }
 
 // End notes that a call has returned.
-func (w *Watchdog) End(c watchedCall) {
+func (w *watchdog) End(c watchedCall) {
 	w.mu.Lock()
 	w.running[c]--
 	if w.running[c] == 0 {
@@ -99,7 +98,7 @@ func (w *Watchdog) End(c watchedCall) {
 
 // watch makes a call in another goroutine, and waits until it returns or a hang begins. In that case call goes on, so it
 // must use no memory that the caller uses again.
-func watch[T any](w *Watchdog, call func() (T, error)) (value T, err error) {
+func watch[T any](w *watchdog, call func() (T, error)) (value T, err error) {
 	c, overdue, err := w.begin()
 	if err != nil {
 		return value, err
@@ -123,16 +122,16 @@ func watch[T any](w *Watchdog, call func() (T, error)) (value T, err error) {
 }
 
 // Run makes a call that returns no value, in the same way as Do.
-func (w *Watchdog) Run(call func() error) error {
+func (w *watchdog) Run(call func() error) error {
 	_, err := watch(w, func() (struct{}, error) { return struct{}{}, call() })
 	return err
 }
 
 // Stalled reports whether a call has had no answer for a whole tick. It is true during a hang, and takes no lock.
-func (w *Watchdog) Stalled() bool { return w.stalled.Load() }
+func (w *watchdog) Stalled() bool { return w.stalled.Load() }
 
 // Hang returns the error of the present hang; nil if there is none.
-func (w *Watchdog) Hang() error {
+func (w *watchdog) Hang() error {
 	if !w.Stalled() {
 		return nil
 	}
@@ -142,7 +141,7 @@ func (w *Watchdog) Hang() error {
 }
 
 // Close refuses further calls, and waits for the running ones without a limit.
-func (w *Watchdog) Close() {
+func (w *watchdog) Close() {
 	w.mu.Lock()
 	w.closed = true
 	idle, busy := w.idle.Wait(), len(w.running) > 0
@@ -152,7 +151,7 @@ func (w *Watchdog) Close() {
 	}
 }
 
-func (w *Watchdog) schedule() {
+func (w *watchdog) schedule() {
 	tick := min(w.Deadline()/8, maxTick)
 	time.AfterFunc(tick, func() {
 		switch again, overdue := w.advance(tick, w.Deadline()); {
@@ -168,7 +167,7 @@ func (w *Watchdog) schedule() {
 }
 
 // advance counts a tick, and reports whether another one is needed. If a hang begins, it returns the channel to close.
-func (w *Watchdog) advance(tick, deadline time.Duration) (again bool, overdue chan struct{}) {
+func (w *watchdog) advance(tick, deadline time.Duration) (again bool, overdue chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	oldest := w.now

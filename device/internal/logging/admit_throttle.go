@@ -8,7 +8,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This part of the package slows the writers of a log down to the rate at which the log becomes durable.
+// This file slows the writers of a log down to the rate at which the log becomes durable.
 //
 // An append only fills the page cache. Unchecked, writers would reach the limit of the unsynced log at once, and then
 // all stall for a whole sync. A Throttle spreads that wait over all writes.
@@ -40,8 +40,8 @@ const (
 	maxPause = 100 * time.Millisecond
 )
 
-// Throttle paces the writers of one log, so that none of them stalls for a whole sync. It is safe for concurrent use.
-type Throttle struct {
+// throttle paces the writers of one log, so that none of them stalls for a whole sync. It is safe for concurrent use.
+type throttle struct {
 	unsynced func() int64
 	synced   wait.Signal
 
@@ -53,18 +53,18 @@ type Throttle struct {
 	lastSync  time.Duration // how long the last one has taken
 }
 
-// NewThrottle returns a Throttle. unsynced returns how many bytes wait for a sync; 0 if no sync can succeed.
-func NewThrottle(unsynced func() int64) *Throttle { return &Throttle{unsynced: unsynced} }
+// newThrottle returns a Throttle. unsynced returns how many bytes wait for a sync; 0 if no sync can succeed.
+func newThrottle(unsynced func() int64) *throttle { return &throttle{unsynced: unsynced} }
 
 // BeginSync notes that a sync begins. EndSync has to follow before the next one.
-func (g *Throttle) BeginSync() {
+func (g *throttle) BeginSync() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.syncBegan = time.Now()
 }
 
 // EndSync notes that the sync has ended, also if it has failed.
-func (g *Throttle) EndSync() {
+func (g *throttle) EndSync() {
 	g.mu.Lock()
 	g.lastSync = time.Since(g.syncBegan)
 	g.syncBegan = time.Time{}
@@ -73,7 +73,7 @@ func (g *Throttle) EndSync() {
 }
 
 // syncTime returns how long a sync takes at present. One that is overdue counts before it ends.
-func (g *Throttle) syncTime() time.Duration {
+func (g *throttle) syncTime() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.syncBegan.IsZero() {
@@ -83,7 +83,7 @@ func (g *Throttle) syncTime() time.Duration {
 }
 
 // Wait returns when so many bytes may be appended, or ctx has ended.
-func (g *Throttle) Wait(ctx context.Context, bytes int64) {
+func (g *throttle) Wait(ctx context.Context, bytes int64) {
 	g.turn.Lock()
 	defer g.turn.Unlock()
 	for ctx.Err() == nil {
@@ -101,7 +101,7 @@ func (g *Throttle) Wait(ctx context.Context, bytes int64) {
 }
 
 // tryAdmit admits a write and returns 0, or returns when to try again. turn is held.
-func (g *Throttle) tryAdmit(bytes int64) (pause time.Duration) {
+func (g *throttle) tryAdmit(bytes int64) (pause time.Duration) {
 	unsynced := g.unsynced()
 	if unsynced > Unthrottled && unsynced+bytes > ThrottleLimit {
 		return maxPause

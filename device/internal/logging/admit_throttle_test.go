@@ -42,7 +42,7 @@ func (l load) run(t *testing.T, d throttledDisk, measured bool) (out outcome) {
 		var unsynced atomic.Int64
 		var mu sync.Mutex
 		var writers sync.WaitGroup
-		g := NewThrottle(unsynced.Load)
+		g := newThrottle(unsynced.Load)
 		ctx, stop := context.WithCancel(t.Context())
 		cache := time.Tick(time.Duration(l.block))
 		for range l.writers {
@@ -123,8 +123,8 @@ func TestOverload(t *testing.T) {
 }
 
 // afterSlowSync returns a Throttle whose last sync has taken a second.
-func afterSlowSync(unsynced *atomic.Int64) *Throttle {
-	g := NewThrottle(unsynced.Load)
+func afterSlowSync(unsynced *atomic.Int64) *throttle {
+	g := newThrottle(unsynced.Load)
 	g.BeginSync()
 	time.Sleep(time.Second)
 	g.EndSync()
@@ -178,7 +178,7 @@ func TestEndOfStop(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var unsynced, admitted atomic.Int64
 			unsynced.Store(ThrottleLimit)
-			g := NewThrottle(unsynced.Load)
+			g := newThrottle(unsynced.Load)
 			g.BeginSync()
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()

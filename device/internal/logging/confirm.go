@@ -15,10 +15,10 @@ import (
 	"mars/logfile"
 )
 
-// This part of the package implements the wait of synchronous and semi-synchronous mode. It delays the answers to FLUSH and FUA
-// until enough members have received the log, and the condition of the request holds. It is the only place where a
-// durable FLUSH waits. Both requirements are checked together, so the owner can replace one by the other while requests
-// wait, provided that it sets the new one first.
+// This file implements the wait of synchronous and semi-synchronous mode. It delays the answers to FLUSH and FUA until
+// enough members have received the log, and the condition of the request holds. It is the only place where a durable
+// FLUSH waits. Both requirements are checked together, so the owner can replace one by the other while requests wait,
+// provided that it sets the new one first.
 
 // Confirm says for how many members a FLUSH or FUA waits, beyond this node's log: they must have received the log up to
 // there. The zero value waits for no member.

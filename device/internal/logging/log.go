@@ -80,7 +80,7 @@ type Log struct {
 
 	limit    atomic.Pointer[sizeLimit]
 	sync     syncer
-	throttle *Throttle
+	throttle *throttle
 	pacedAt  atomic.Pointer[time.Time] // when keepPaceWithDisk has last delayed a batch; nil: never
 	watches  watches                   // of rewrites
 }
@@ -94,7 +94,7 @@ func NewLog(ctx context.Context, cfg Config) *Log {
 		noWriterErr: fmt.Errorf("resource %s: not primary: %w", cfg.Report.Resource, syscall.ESHUTDOWN),
 		sync:        syncer{kick: make(chan struct{}, 1)},
 	}
-	l.throttle = NewThrottle(l.unsynced)
+	l.throttle = newThrottle(l.unsynced)
 	return l
 }
 

@@ -1,7 +1,7 @@
 package request
 
-// Observer is a Registry that follows the writes and syncs of clients on other machines.
-type Observer interface {
+// observer is a Registry that follows the writes and syncs of clients on other machines.
+type observer interface {
 	// BeginWrite precedes a batch of ops. If it returns true, they are answered like ops with FUA. It can wait for a
 	// disk.
 	BeginWrite() (needsSync bool)
@@ -15,7 +15,7 @@ type Observer interface {
 // NewQueueOf returns a queue for a connection of u. If that comes from another machine, an Observer sees its requests.
 func (d *Device) NewQueueOf(u User, c Client) *Queue {
 	q := d.NewQueue(c)
-	if observer, ok := d.Registry.(Observer); ok && u.Host != "" {
+	if observer, ok := d.Registry.(observer); ok && u.Host != "" {
 		q.backend = observed{d.backend, observer}
 	}
 	return q
@@ -24,7 +24,7 @@ func (d *Device) NewQueueOf(u User, c Client) *Queue {
 // observed is the backend of a queue that has an Observer.
 type observed struct {
 	Backend
-	observer Observer
+	observer observer
 }
 
 // Submit can set Op.FUA, which the queue reads afterwards.

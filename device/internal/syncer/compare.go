@@ -40,7 +40,7 @@ func (p *pipeline) compare(ranges extent.Ranges) error {
 // because most of those are usually equal. A source that needs a request for each range is not asked again.
 func (r *run) differences(ctx context.Context, ranges extent.Ranges) (extent.Ranges, error) {
 	differ, err := r.comparePieces(ctx, ranges, r.Fine)
-	if err != nil || r.maxRanges == 1 || r.Fine <= blockSize {
+	if err != nil || r.Fine <= blockSize {
 		return differ, err
 	}
 	var short, final extent.Ranges

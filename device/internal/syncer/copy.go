@@ -16,7 +16,7 @@ const copyJobs = 4 * window.MaxJobs
 // copy starts to copy ranges, which are the last ones that differ before end.
 func (p *pipeline) copy(differ extent.Ranges, end int64) error {
 	advanceTo := func(done int64) func() error { return func() error { p.advance(done); return nil } }
-	b := batcher{maxBytes: p.Chunk, maxRanges: p.maxRanges, emit: func(ranges extent.Ranges) error {
+	b := batcher{maxBytes: p.Chunk, emit: func(ranges extent.Ranges) error {
 		return p.copies.Go(window.Job{
 			Bytes:      ranges.Bytes(),
 			FreesEarly: true,

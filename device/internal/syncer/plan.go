@@ -9,7 +9,7 @@ import (
 
 // plan passes the ranges that can differ to compare, in order.
 func (p *pipeline) plan(ctx context.Context, from int64) error {
-	b := batcher{maxBytes: min(p.Window, maxDigests*min(p.Fine, blockSize)), maxRanges: p.maxRanges, emit: p.compare}
+	b := batcher{maxBytes: min(p.Window, maxDigests*min(p.Fine, blockSize)), emit: p.compare}
 	for off := p.only.NextMarked(from, p.size); off < p.size; off = p.only.NextMarked(off, p.size) {
 		marked := extent.Between(off, p.only.NextUnmarked(off, p.size))
 		off = marked.End()
@@ -73,9 +73,8 @@ func (p *pipeline) addLocalExtents(b *batcher, r extent.Range) error {
 
 // batcher collects ascending ranges into queries of a limited size.
 type batcher struct {
-	maxBytes  int64
-	maxRanges int
-	emit      func(extent.Ranges) error
+	maxBytes int64
+	emit     func(extent.Ranges) error
 
 	ranges extent.Ranges
 	bytes  int64
@@ -86,7 +85,7 @@ func (b *batcher) add(r extent.Range) error {
 		n := min(r.Len, b.maxBytes-b.bytes)
 		b.ranges.Add(extent.Range{Off: r.Off, Len: n})
 		r, b.bytes = extent.Between(r.Off+n, r.End()), b.bytes+n
-		if b.bytes < b.maxBytes && len(b.ranges) < b.maxRanges {
+		if b.bytes < b.maxBytes && len(b.ranges) < maxRanges {
 			break
 		}
 		if err := b.close(); err != nil {

@@ -60,9 +60,8 @@ type run struct {
 	size     int64
 	progress func(Progress)
 	// key makes the digests. Clients do not know it, so they cannot write two different blocks with the same digest.
-	key       []byte
-	maxRanges int           // in one query
-	reading   chan struct{} // a token for each of localReaders
+	key     []byte
+	reading chan struct{} // a token for each of localReaders
 
 	mu       sync.Mutex
 	now      Progress // Done is written, but maybe not flushed
@@ -74,16 +73,11 @@ const maxRanges = 1024
 
 // Run runs one resync; see device.Engine.FullSync.
 func (s *Syncer) Run(
-	ctx context.Context, src blockquery.RangeSource, only *disk.DirtyBitmap, from, size int64, progress func(Progress),
+	ctx context.Context, src blockquery.SyncSource, only *disk.DirtyBitmap, from, size int64, progress func(Progress),
 ) (logfile.Position, error) {
-	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, blockquery.KeyLen), maxRanges: maxRanges,
+	r := &run{Syncer: s, only: only, size: size, progress: progress, key: make([]byte, blockquery.KeyLen), src: src,
 		reading: make(chan struct{}, localReaders)}
 	rand.Read(r.key)
-	r.src, _ = src.(blockquery.SyncSource)
-	if r.src == nil {
-		r.src = &blockquery.ByRange{RangeSource: src}
-		r.maxRanges = 1
-	}
 	if !s.begun {
 		// An earlier marsd may have been killed before its last flush, so what looks right can be in the page cache only.
 		s.begun = true

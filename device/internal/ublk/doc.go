@@ -1,6 +1,6 @@
 // Package ublk is the front end for the ublk driver of Linux, which passes the requests of a block device through
 // shared memory and io_uring. Driver creates, finds and removes devices; a Server passes their requests to the request
-// layer. Package kernel decides when, and its DESIGN.md has the facts about the driver.
+// layer. Package kernel decides when, and docs/internals/design/kernel.md has the facts about the driver.
 //
 // # Guarantees
 //

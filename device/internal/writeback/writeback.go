@@ -17,7 +17,7 @@ import (
 	"mars/logfile"
 )
 
-// Checkpointer publishes the replay position of the disk; device.Journal describes its methods.
+// Checkpointer publishes the replay position of the disk; device.PositionStore describes its methods.
 type Checkpointer interface {
 	Dirty(log logfile.Name, min, end int64) error
 	Checkpoint(log logfile.Name, min, end int64) error

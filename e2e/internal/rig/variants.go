@@ -97,7 +97,7 @@ const WatchedSkips = "WATCHED_SKIPS=1"
 
 var skipPatches = []overlay.Patch{
 	{File: "cluster/status/trend/risk.go", Old: "const longestPause", New: "var longestPause"},
-	{File: "cluster/trend/watchedskips.go",
+	{File: "cluster/status/trend/watchedskips.go",
 		New: "package trend\n\nimport \"os\"\n\nfunc init() { if os.Getenv(\"WATCHED_SKIPS\") != \"\" { longestPause = 1 << 62 } }\n"},
 }
 

@@ -13,8 +13,8 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// This part of the package has the types that the engine, the transport and the cluster share for read repair, in which a
-// member reads a range from another member.
+// This file has the types that the engine, the transport and the cluster share for read repair, in which a member reads
+// a range from another member.
 
 // Limits in bytes.
 const (

@@ -2,8 +2,8 @@ package blockquery
 
 import "mars/internal/storage/extent"
 
-// This part of the package remembers which sectors of a device were written, in a bounded amount of memory. A resync uses it
-// to prove that a member still has the current content of a sector that its source has lost.
+// The code in sectors*.go remembers which sectors of a device were written, in a bounded amount of memory. A resync
+// uses it to prove that a member still has the current content of a sector that its source has lost.
 // docs/internals/LOST-FORMAT.md describes its encoding.
 //
 // # Guarantees

@@ -7,7 +7,7 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// This part of the package has the queries that the initial sync or a resync sends to its source, and their answers. Each
+// The code in sync*.go has the queries that the initial sync or a resync sends to its source, and their answers. Each
 // query covers many ranges, which saves round trips. docs/internals/WIRE-PROTOCOL.md describes both.
 
 // SyncKind says what a Query asks for.

@@ -16,7 +16,7 @@ type SyncSource interface {
 	Ask(ctx context.Context, q SyncQuery, dst []byte) (answer []byte, end logrecord.Position, err error)
 }
 
-// RangeSource is a source that needs a request for each range, like releases before 0.5; see device.SyncSource.
+// RangeSource is a source that needs a request for each range. Each call also returns the end of the log, as Ask does.
 type RangeSource interface {
 	Digests(ctx context.Context, key []byte, off, length, chunk int64) ([]Sum, logrecord.Position, error)
 	Read(ctx context.Context, off int64, p []byte) (logrecord.Position, error)
@@ -27,7 +27,7 @@ type zeroSource interface {
 	Zeros(ctx context.Context, off, length int64) (int64, logrecord.Position, error)
 }
 
-// ByRange adapts a RangeSource to the interface Source. It takes one query for extents at a time.
+// ByRange adapts a RangeSource to the interface SyncSource. It takes one query for extents at a time.
 type ByRange struct {
 	RangeSource
 	assumed int64 // length of the last extent
@@ -36,7 +36,7 @@ type ByRange struct {
 // A RangeSource tells only where data begins. Its assumed length grows while no zeros are found.
 const minAssumed, maxAssumed = 4 << 20, 256 << 20
 
-// Ask implements Source.
+// Ask implements SyncSource.
 func (s *ByRange) Ask(ctx context.Context, q SyncQuery, dst []byte) (_ []byte, end logrecord.Position, err error) {
 	for _, r := range q.Ranges {
 		var at logrecord.Position

@@ -10,8 +10,8 @@ import (
 	"mars/internal/format/input"
 )
 
-// This part of the package reads the file with the settings of marsd. marsd gives them their meaning. marsadm reads the few
-// that tell it which node it is.
+// This file reads the file with the settings of marsd. marsd gives them their meaning. marsadm reads the few that tell
+// it which node it is.
 
 // DefaultFile is the file that the unit of marsd names.
 const DefaultFile = "/etc/mars/marsd.conf"

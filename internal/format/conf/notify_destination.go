@@ -17,7 +17,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// This part of the package reads the settings that tell marsd where to send notifications.
+// This file reads the settings that tell marsd where to send notifications.
 //
 // A URL is a secret. No error of this package contains one, and a Destination prints as its name.
 
@@ -31,8 +31,8 @@ const (
 // DefaultNotifyDelay is how long a problem has to last before it is announced.
 const DefaultNotifyDelay = time.Minute
 
-// MaxDestinations bounds the memory and the files of one node.
-const MaxDestinations = 16
+// maxDestinations bounds the memory and the files of one node.
+const maxDestinations = 16
 
 // IsSecret reports whether the value of a setting or of an option can contain a URL, and so must not be shown.
 func IsSecret(name string) bool { return name == NotifySetting || name == HeartbeatSetting }
@@ -99,8 +99,8 @@ func ParseDestinations(words []string, heartbeat string) (list []Destination, er
 		if slices.Contains(words[:i], word) {
 			continue
 		}
-		if len(list) == MaxDestinations {
-			return nil, fmt.Errorf("there are more than %d destinations", MaxDestinations)
+		if len(list) == maxDestinations {
+			return nil, fmt.Errorf("there are more than %d destinations", maxDestinations)
 		}
 		list = append(list, newDestination(kind, word))
 	}

@@ -12,7 +12,7 @@ import (
 	"mars/internal/sys/lists"
 )
 
-// This part of the package parses and prints the setting "pools" of marsd, so that marsd and marsadm read it alike.
+// This file parses and prints the setting "pools" of marsd, so that marsd and marsadm read it alike.
 
 // The kinds of pools.
 const (

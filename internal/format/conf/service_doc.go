@@ -1,6 +1,6 @@
 package conf
 
-// This part of the package has the syntax of the parts of a service, and the setting by which a node allows them.
+// The code in service*.go has the syntax of the parts of a service, and the setting by which a node allows them.
 //
 // # Guarantees
 //

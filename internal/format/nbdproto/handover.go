@@ -1,7 +1,7 @@
 package nbdproto
 
-// This part of the package names the parts of a device that one marsd hands to the next at a reload: the values of
-// nbd.Handed.Kind. They are passed between versions, so they never change.
+// This file names the parts of a device that one marsd hands to the next at a reload: the values of nbd.Handed.Kind.
+// They are passed between versions, so they never change.
 
 const (
 	HandedKernel   = ""         // a connection of the kernel's NBD driver

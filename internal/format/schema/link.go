@@ -7,13 +7,11 @@ import (
 	"mars/internal/format/value"
 )
 
-// Getter reads the values of live links: a tree or a snapshot.
-type Getter interface {
-	Get(path string) (text string, ok bool)
-}
-
-// Reader reads links with their stamps, and tombstones: a tree or a snapshot.
+// Reader reads single links: a tree or a snapshot.
 type Reader interface {
+	// Get returns the text of a live link.
+	Get(path string) (text string, ok bool)
+	// Entry returns a link with its stamp, or a tombstone.
 	Entry(path string) (value.Entry, bool)
 }
 
@@ -90,25 +88,25 @@ func (l *Link[T]) Parse(text string) Value[T] {
 }
 
 // Get returns Value.V. It is for callers to which a missing link means the zero value: off, 0, no name.
-func (l *Link[T]) Get(t Getter) T { return l.Parse(l.Text(t)).V }
+func (l *Link[T]) Get(t Reader) T { return l.Parse(l.Text(t)).V }
 
 // Lookup returns Value.V, and whether the link is Present.
-func (l *Link[T]) Lookup(t Getter) (T, bool) {
+func (l *Link[T]) Lookup(t Reader) (T, bool) {
 	v := l.Parse(l.Text(t))
 	return v.V, v.State == Present
 }
 
 // Is reports whether the link has exactly the value v. A Missing link has no value.
-func (l *Link[T]) Is(t Getter, v T) bool {
+func (l *Link[T]) Is(t Reader, v T) bool {
 	text, exists := t.Get(l.Path)
 	return exists && text == l.typ.format(v)
 }
 
 // Exists reports whether the link is not Missing.
-func (l *Link[T]) Exists(t Getter) bool { _, ok := t.Get(l.Path); return ok }
+func (l *Link[T]) Exists(t Reader) bool { _, ok := t.Get(l.Path); return ok }
 
 // Text returns the link as written, to show or copy it; "" if it is Missing.
-func (l *Link[T]) Text(t Getter) string { text, _ := t.Get(l.Path); return text }
+func (l *Link[T]) Text(t Reader) string { text, _ := t.Get(l.Path); return text }
 
 // To returns the arguments for a function that sets the link to v.
 func (l *Link[T]) To(v T) (path, text string) { return l.Path, l.typ.format(v) }

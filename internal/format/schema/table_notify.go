@@ -1,6 +1,6 @@
 package schema
 
-// Notifications. ID is a digest of a destination; see package notifyspec.
+// Notifications. ID is a digest of a destination; see package conf.
 var (
 	Notifier = ofHostKey("actual-H/notify-ID", jsonType[NotifierState]("JSON object"), marsd, Ours,
 		"H has this destination for [notifications](../operate/NOTIFICATIONS.md): why it fails, and what it has been told; since version 0.7")

@@ -22,7 +22,7 @@ type ContentOrigin struct {
 }
 
 // OriginOf returns the origin of a resource; nil if none is recorded.
-func OriginOf(t Getter, r value.Resource) *ContentOrigin {
+func OriginOf(t Reader, r value.Resource) *ContentOrigin {
 	origin, recorded := Origin.Of(r).Lookup(t)
 	if !recorded || origin.Creator != Placed.Of(r).Get(t).Creator {
 		return nil

@@ -64,7 +64,7 @@ type OverdueCopy struct {
 }
 
 // GivenUp reports whether the primary has stopped keeping logs for the copy of a host.
-func GivenUp(t Getter, r value.Resource, host string) bool {
+func GivenUp(t Reader, r value.Resource, host string) bool {
 	verdict := Overdue.Of(r, host).Get(t)
 	if !verdict.GivenUp || Primary.Of(r).Get(t) == host {
 		return false
@@ -74,7 +74,7 @@ func GivenUp(t Getter, r value.Resource, host string) bool {
 }
 
 // Abandoned reports whether the primary keeps no logs for the copy of a host, and does not expect it back.
-func Abandoned(t Getter, r value.Resource, host string) bool {
+func Abandoned(t Reader, r value.Resource, host string) bool {
 	return GivenUp(t, r, host) && !Overdue.Of(r, host).Get(t).ForSpace
 }
 
@@ -130,7 +130,7 @@ func (o CloneOrder) Describe() string {
 }
 
 // CloneOf returns the order of a resource, and whether that is an incomplete clone.
-func CloneOf(t Getter, r value.Resource) (CloneOrder, bool) {
+func CloneOf(t Reader, r value.Resource) (CloneOrder, bool) {
 	if order, ok := Incomplete.Of(r).Lookup(t); ok && order.Creator == Placed.Of(r).Get(t).Creator {
 		return order, true
 	}
@@ -214,7 +214,7 @@ const (
 func (r TransferReport) Ended() bool { return r.Phase == TransferDone || r.Phase == TransferFailed }
 
 // TransferTo returns the answer to the present order of a replica; zero if there is none.
-func TransferTo(t Getter, r value.Resource, to PlacedReplica) TransferReport {
+func TransferTo(t Reader, r value.Resource, to PlacedReplica) TransferReport {
 	if report := Transfer.Of(r, to.Host).Get(t); report.Token == to.Transfer {
 		return report
 	}

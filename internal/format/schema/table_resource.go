@@ -142,7 +142,7 @@ var (
 )
 
 // DesignatedOrLast returns the designated primary, or the last one if the link primary names no host.
-func DesignatedOrLast(t Getter, r value.Resource) string {
+func DesignatedOrLast(t Reader, r value.Resource) string {
 	if p := Primary.Of(r).Get(t); p != value.NoHost {
 		return p
 	}

@@ -2,7 +2,7 @@ package schema
 
 import "strconv"
 
-// This part of the package is the part of the JSON reports that describes scrubs.
+// This file is the part of the JSON reports that describes scrubs.
 
 // VerifyReport is the state of the scrub for one resource, as status.Context.Verify derives it. docs/reference/CLI-JSON.md
 // explains the keys.

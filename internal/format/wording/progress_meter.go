@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This part of the package describes long work on bytes: the share that is done, the rate, and the remaining time.
+// This file describes long work on bytes: the share that is done, the rate, and the remaining time.
 
 const (
 	window = 20 * time.Second       // the rate is the mean over this interval

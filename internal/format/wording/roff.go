@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// This part of the package writes manual pages in the man macros.
+// This file writes manual pages in the man macros.
 //
 // # Guarantees
 //

@@ -3,10 +3,8 @@ package wording
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
-	"time"
 )
 
 var units = []struct {
@@ -49,15 +47,6 @@ func HumanNumber(nums ...float64) string {
 	return strings.Join(parts, "/") + " " + name
 }
 
-// HumanSeconds formats a duration as hh:mm:ss with unlimited hours; negative means unknown.
-func HumanSeconds(s float64) string {
-	if s < 0 {
-		return "--:--:--"
-	}
-	n := int64(s)
-	return fmt.Sprintf("%02d:%02d:%02d", n/3600, n/60%60, n%60)
-}
-
 // Bytes formats one amount with three decimals: "24.000 MiB".
 func Bytes(n int64) string { return HumanNumber(float64(n)) }
 
@@ -74,21 +63,6 @@ func SizeText(n int64) string {
 	return strconv.FormatFloat(f, 'f', digits, 64) + " " + []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}[unit]
 }
 
-// SpanText formats a duration like HumanSeconds, a short one in seconds.
-func SpanText(seconds float64) string {
-	switch {
-	case seconds < 0:
-		return "?"
-	case seconds == 0:
-		return "0 s"
-	case seconds < 9.95:
-		return strconv.FormatFloat(seconds, 'f', 1, 64) + " s"
-	case seconds < 60:
-		return fmt.Sprintf("%.0f s", seconds)
-	}
-	return HumanSeconds(seconds)
-}
-
 // List joins names with spaces.
 func List(list []string) string {
 	if len(list) == 0 {
@@ -103,27 +77,6 @@ func Volumes(names []string) string {
 		return "the volume " + names[0]
 	}
 	return "the volumes " + strings.Join(names, ", ")
-}
-
-// Seconds returns a duration as JSON shows it: rounded to milliseconds, and never negative.
-func Seconds(d time.Duration) *float64 {
-	s := max(0, math.Round(d.Seconds()*1000)/1000)
-	return &s
-}
-
-// RoughSpan returns a duration in one unit, rounded down.
-func RoughSpan(seconds float64) string {
-	const minute, hour, day = 60, 3600, 86400
-	switch n := int64(max(0, seconds)); {
-	case n < 2*minute:
-		return fmt.Sprintf("%d s", n)
-	case n < 2*hour:
-		return fmt.Sprintf("%d min", n/minute)
-	case n < 2*day:
-		return fmt.Sprintf("%d h", n/hour)
-	default:
-		return fmt.Sprintf("%d days", n/day)
-	}
 }
 
 // Count returns a number with a noun in singular or plural.

@@ -99,7 +99,7 @@ func (w *author) image(kind Kind, below pointInTime) pointInTime {
 		return b
 	}
 	ref := PartRef{End: int64(half)}
-	ref.Hash = w.put(blocks(0, half), PartName(n, 0, ref), Header{}).Hash
+	ref.Hash = w.put(blocks(0, half), partName(n, 0, ref), Header{}).Hash
 	w.put(blocks(half, len(w.tip.data)), n, Header{Parts: []PartRef{ref}})
 	return w.tip
 }
@@ -379,7 +379,7 @@ func TestKeys(t *testing.T) {
 	writer, err := ParseKey([]byte("\ufeff" + strings.ReplaceAll(w.key.WriterText(), "\n", " \r\n")))
 	must(t, err)
 	w.key = writer
-	if faults(t, w.open()) != "" || restore(t, w.open(), timeline.PointInTime{}, nil) != ErrWriterKey {
+	if faults(t, w.open()) != "" || restore(t, w.open(), timeline.PointInTime{}, nil) != errWriterKey {
 		t.Error("the writer key has to check, and must not restore")
 	}
 	text, _, _ := NewKey()
@@ -460,7 +460,7 @@ func FuzzMap(f *testing.F) {
 	f.Add(b.encodeMap())
 	f.Fuzz(func(t *testing.T, p []byte) {
 		o := &object{entry: &entry{Name: Name{Kind: Log}}, Header: Header{Blobs: make([]blob, 2)}, layout: volume.Plain(1 << 20)}
-		outside := func(r Record) bool {
+		outside := func(r record) bool {
 			return r.Off < 0 || r.End() < r.Off || r.End() > 1<<20 || (!r.Zero && r.data+r.Len > frameSize)
 		}
 		if o.parseMap(p) && slices.ContainsFunc(o.records, outside) {

@@ -19,8 +19,8 @@ import (
 	"mars/internal/storage/extent"
 )
 
-// Record is a write of a log, or a range of an image. A record of a log that changes nothing has no length.
-type Record struct {
+// record is a write of a log, or a range of an image. A record of a log that changes nothing has no length.
+type record struct {
 	extent.Range
 	Zero   bool  // the range reads as zeroes, and has no data
 	Time   int64 // in a log: microseconds since 1970
@@ -39,7 +39,7 @@ func (s *dataSum) add(p []byte) {
 // Builder collects the records of one object, and compresses their data meanwhile.
 type Builder struct {
 	key     Key
-	records []Record
+	records []record
 	sum     dataSum
 	bytes   int64
 	frame   *[frameSize]byte // the frame that is being filled
@@ -61,12 +61,12 @@ func NewBuilder(k Key) *Builder {
 // MaxAdd is how much data can be added between two calls of Full.
 const MaxAdd = frameSize
 
-// FullBytes is the amount of data above which an object ends.
-const FullBytes = maxFrames*frameSize - MaxAdd
+// fullBytes is the amount of data above which an object ends.
+const fullBytes = maxFrames*frameSize - MaxAdd
 
 // Full reports whether the object has to end.
 func (b *Builder) Full() bool {
-	return b.bytes > FullBytes || len(b.records) > maxRecords-2*MaxAdd/blockSize
+	return b.bytes > fullBytes || len(b.records) > maxRecords-2*MaxAdd/blockSize
 }
 
 // Empty reports whether the object has no record.
@@ -77,7 +77,7 @@ func (b *Builder) Bytes() int64 { return b.bytes }
 
 // AddWrite adds a record of a log. Without data, its range reads as zeroes.
 func (b *Builder) AddWrite(r extent.Range, data []byte, at time.Time, offset int64) {
-	b.records = append(b.records, Record{Range: r, Zero: data == nil, Time: at.UnixMicro(), Offset: offset})
+	b.records = append(b.records, record{Range: r, Zero: data == nil, Time: at.UnixMicro(), Offset: offset})
 	b.addData(data)
 }
 
@@ -105,7 +105,7 @@ func (b *Builder) addRange(addr, length int64, zero bool) {
 	if last := len(b.records) - 1; last >= 0 && b.records[last].End() == addr && b.records[last].Zero == zero {
 		b.records[last].Len += length
 	} else {
-		b.records = append(b.records, Record{Range: extent.Range{Off: addr, Len: length}, Zero: zero})
+		b.records = append(b.records, record{Range: extent.Range{Off: addr, Len: length}, Zero: zero})
 	}
 }
 
@@ -165,7 +165,7 @@ func (k Key) seal(plain []byte) (_ []byte, err error) {
 // encodeMap returns the checksum and the records. Most numbers are differences to the record before.
 func (b *Builder) encodeMap() []byte {
 	out, _ := binary.Append(nil, binary.LittleEndian, b.sum) // it has a fixed size
-	var last Record
+	var last record
 	for _, r := range b.records {
 		length := r.Len
 		if r.Zero {

@@ -40,7 +40,7 @@ func (c *Chain) placeOf(s *state) *Place {
 func (p *Place) Resource() string { return p.Chain.archive.Resource() }
 
 // recordsOf returns the records of an object that belong to the recovery point.
-func (p *Place) recordsOf(o *object) []Record {
+func (p *Place) recordsOf(o *object) []record {
 	if o.entry == p.next {
 		return o.records[:p.count]
 	}
@@ -66,7 +66,7 @@ func (a *Archive) Find(ctx context.Context, m timeline.PointInTime, branch strin
 // Search returns the place of a recovery point. An error names the nearest recovery points.
 func (a *Archive) Search(ctx context.Context, q Query) (*Place, error) {
 	if !a.key.decrypts() {
-		return nil, ErrWriterKey
+		return nil, errWriterKey
 	}
 	s := &search{Query: q, faults: make(faultSet)}
 	s.chains = lists.Filter(a.Chains, func(c *Chain) bool { return len(c.order) > 0 && onBranch(c.Name, q.Branch) })
@@ -246,11 +246,11 @@ func (c *Chain) find(ctx context.Context, m timeline.PointInTime) (found []*Plac
 		var err error
 		switch byTime := m.At.Log.IsZero(); {
 		case byTime && s.parent != nil && !s.parent.entry().Time.After(m.Time) && s.log.Time.After(m.Time):
-			p, err = c.walk(ctx, s, func(r Record) bool { return r.Time <= m.Time.UnixMicro() })
+			p, err = c.walk(ctx, s, func(r record) bool { return r.Time <= m.Time.UnixMicro() })
 		case !byTime && s.entry().At == m.At && (s.parent == nil || s.parent.entry().At != m.At):
 			p = c.placeOf(s)
 		case !byTime && s.passes(m.At):
-			p, err = c.walk(ctx, s, func(r Record) bool { return r.Offset <= m.At.Offset })
+			p, err = c.walk(ctx, s, func(r record) bool { return r.Offset <= m.At.Offset })
 			if err == nil && p.At != m.At && m.At.Offset > 0 {
 				err = fmt.Errorf("%v lies inside a write: the position before it is %v", m.At, p.At)
 			}
@@ -285,7 +285,7 @@ func (s *state) passes(at logrecord.Position) bool {
 }
 
 // walk returns the place after the records that pass accepts, in the log of a state.
-func (c *Chain) walk(ctx context.Context, s *state, pass func(Record) bool) (*Place, error) {
+func (c *Chain) walk(ctx context.Context, s *state, pass func(record) bool) (*Place, error) {
 	o, err := s.log.openMap(ctx)
 	if err != nil {
 		return nil, err

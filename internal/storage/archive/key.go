@@ -90,8 +90,8 @@ func (k Key) ID() string {
 // Fingerprint differs for keys with other recipients, too.
 func (k Key) Fingerprint() string { return hashOf([]byte(k.WriterText())) }
 
-// ErrWriterKey is the error for reading content with a writer key.
-var ErrWriterKey = errors.New("this is the writer key, which cannot decrypt: give --key restore.key")
+// errWriterKey is the error for reading content with a writer key.
+var errWriterKey = errors.New("this is the writer key, which cannot decrypt: give --key restore.key")
 
 func (k Key) decrypts() bool { return k.signer == nil || len(k.identities) > 0 }
 

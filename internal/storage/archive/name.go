@@ -90,8 +90,8 @@ func parseName(text string) (n Name, ok bool) {
 	return n, n.String() == text && (known || n.Kind.isPart())
 }
 
-// PartName returns the name of the part or index of an image that begins at an address.
-func PartName(image Name, start int64, p PartRef) Name {
+// partName returns the name of the part or index of an image that begins at an address.
+func partName(image Name, start int64, p PartRef) Name {
 	image.Kind = Part
 	image.Parent = fmt.Sprintf("%d-%d", start, p.End)
 	image.Hash = p.Hash
@@ -107,7 +107,7 @@ func (n Name) Range() extent.Range {
 	return span
 }
 
-// parsePart is the inverse of PartName.
+// parsePart is the inverse of partName.
 func (n Name) parsePart() (span extent.Range, group Amount) {
 	var f [4]int64
 	for i, rest := 0, n.Parent; n.Kind.isPart() && i < len(f) && rest != ""; i++ {

@@ -95,7 +95,7 @@ type object struct {
 	ahead  []byte // the bytes from there on that were read with the header
 
 	// Set by openMap.
-	records []Record
+	records []record
 	sum     dataSum
 	bytes   int64 // of data
 }
@@ -228,7 +228,7 @@ var scratches = sync.Pool{New: func() any { return new(scratch) }}
 func (o *object) unseal(dst, sealed []byte) ([]byte, error) {
 	a := o.chain.archive
 	if !a.key.decrypts() {
-		return nil, ErrWriterKey
+		return nil, errWriterKey
 	}
 	if a.key.signer != nil {
 		r, err := age.Decrypt(bytes.NewReader(sealed), a.key.identities...)
@@ -278,7 +278,7 @@ func (e *entry) openMapWith(ctx context.Context, first int64) (*object, error) {
 // parseMap is the inverse of Builder.encodeMap. It reports whether the records fit the layout and the frames.
 func (o *object) parseMap(p []byte) bool {
 	n, err := binary.Decode(p, binary.LittleEndian, &o.sum)
-	var r Record
+	var r record
 	size := o.layout.Size()
 	for err == nil && n < len(p) {
 		var f [4]int64

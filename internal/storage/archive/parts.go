@@ -64,7 +64,7 @@ type Upload struct {
 
 // AddPart finishes the part of an image up to an address.
 func (t *Tiling) AddPart(b *Builder, chainDir string, image Name, end int64, h Header) (Upload, error) {
-	name := PartName(image, t.End(), PartRef{End: end})
+	name := partName(image, t.End(), PartRef{End: end})
 	dir := chainDir
 	refs := &t.Refs
 	if len(t.Refs) >= ChainParts {
@@ -83,7 +83,7 @@ func (t Tiling) NeedsIndex(last bool) bool {
 // AddIndex finishes the index of a group whose parts are stored.
 func (t *Tiling) AddIndex(k Key, chainDir string, image Name) (Upload, error) {
 	ref := PartRef{End: t.End(), Group: Amount{len(t.group), Tiling{Refs: t.group}.Bytes()}}
-	name := PartName(image, endOf(t.Refs), ref)
+	name := partName(image, endOf(t.Refs), ref)
 	data, err := NewBuilder(k).Finish(chainDir, &name, Header{Parts: t.group})
 	ref.Hash, ref.Size = name.Hash, int64(len(data))
 	t.Refs, t.group = append(t.Refs, ref), nil
@@ -112,7 +112,7 @@ func (set partSet) tile(start int64) (refs []PartRef) {
 // resolve returns an entry for each reference of an image or an index. The set is the listing of dir.
 func (set partSet) resolve(owner *entry, dir string, start int64, refs []PartRef) (list []*entry) {
 	for _, ref := range refs {
-		name := PartName(owner.Name, start, ref)
+		name := partName(owner.Name, start, ref)
 		e := set[name.partKey()]
 		if e == nil {
 			e = owner.chain.newEntry(name, store.Object{Name: dir + "/" + name.String(), Size: ref.Size})

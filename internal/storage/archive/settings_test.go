@@ -31,7 +31,7 @@ func TestSettingsNeedRestoreKey(t *testing.T) {
 	if document, end, err := read(w.key); string(document) != "second" || end != Deleted {
 		t.Errorf("%q, %q, %v", document, end, err)
 	}
-	if _, _, err := read(writer); !errors.Is(err, ErrWriterKey) {
+	if _, _, err := read(writer); !errors.Is(err, errWriterKey) {
 		t.Errorf("the writer key gives %v", err)
 	}
 }

@@ -121,7 +121,7 @@ func (v *View) readImage(ctx context.Context, level int, p []byte, addr int64) e
 		if err != nil {
 			return err
 		}
-		r := Record{Range: extent.Range{Off: addr + n}}
+		r := record{Range: extent.Range{Off: addr + n}}
 		if k := sort.Search(len(o.records), func(k int) bool { return o.records[k].End() > addr }); k < len(o.records) {
 			r = o.records[k]
 		}

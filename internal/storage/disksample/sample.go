@@ -29,11 +29,11 @@ import (
 	"mars/internal/sys/vfs"
 )
 
-// BlockSize is the length of a Block, in bytes.
-const BlockSize = 4096
+// blockSize is the length of a Block, in bytes.
+const blockSize = 4096
 
-// MaxBlocks limits the blocks of a Sample.
-const MaxBlocks = 512
+// maxBlocks limits the blocks of a Sample.
+const maxBlocks = 512
 
 const (
 	window   = 256 << 10 // bytes that are searched for data at each place
@@ -91,16 +91,16 @@ func Take(files vfs.FS, path string) (Sample, error) {
 // because many programs fill a disk from there.
 func places(size int64) (list []int64) {
 	for off := int64(0); off < endBytes; off += window {
-		list = append(list, off, max(0, size-endBytes)/BlockSize*BlockSize+off)
+		list = append(list, off, max(0, size-endBytes)/blockSize*blockSize+off)
 	}
 	for off := int64(endBytes); off < size; off *= 2 {
 		list = append(list, off)
 	}
-	step := max(window, size/stripes/BlockSize*BlockSize)
+	step := max(window, size/stripes/blockSize*blockSize)
 	for off := int64(0); off < size; off += step {
 		list = append(list, off)
 	}
-	list = append(list, max(0, size-1)/BlockSize*BlockSize) // a last block that is short
+	list = append(list, max(0, size-1)/blockSize*blockSize) // a last block that is short
 	slices.Sort(list)
 	return slices.Compact(list)
 }
@@ -118,18 +118,18 @@ func skipHole(disk vfs.File, off, size int64) int64 {
 	case err != nil: // a block device shows no holes
 		return off
 	}
-	return data / BlockSize * BlockSize
+	return data / blockSize * blockSize
 }
 
 // addFirstData adds the first block of a window that has data, and lies after the blocks of the sample.
 func (s *Sample) addFirstData(data []byte, off int64) {
-	for block := range slices.Chunk(data, BlockSize) {
+	for block := range slices.Chunk(data, blockSize) {
 		isNew := s.IsEmpty() || off > s.Blocks[len(s.Blocks)-1].Off
 		if isNew && !extent.AllZero(block) {
 			s.Blocks = append(s.Blocks, Block{Off: off, Sum: sumOf(block)})
 			return
 		}
-		off += BlockSize
+		off += blockSize
 	}
 }
 
@@ -152,11 +152,11 @@ func (s Sample) Mark(owner string) string {
 
 // Check returns an error for a sample that Take cannot have returned.
 func (s Sample) Check() error {
-	if len(s.Blocks) > MaxBlocks {
-		return fmt.Errorf("a sample has %d blocks, and the limit is %d", len(s.Blocks), MaxBlocks)
+	if len(s.Blocks) > maxBlocks {
+		return fmt.Errorf("a sample has %d blocks, and the limit is %d", len(s.Blocks), maxBlocks)
 	}
 	for _, b := range s.Blocks {
-		if b.Off < 0 || b.Off%BlockSize != 0 {
+		if b.Off < 0 || b.Off%blockSize != 0 {
 			return fmt.Errorf("a sample has a block at the offset %d", b.Off)
 		}
 	}
@@ -171,9 +171,9 @@ func (s Sample) StemsFrom(volume io.ReaderAt, size int64) (bool, error) {
 		return false, nil
 	}
 	var equal, different int
-	block := make([]byte, BlockSize)
+	block := make([]byte, blockSize)
 	for _, b := range s.Blocks {
-		if b.Off > size-BlockSize {
+		if b.Off > size-blockSize {
 			continue
 		}
 		if _, err := volume.ReadAt(block, b.Off); err != nil {

@@ -144,7 +144,7 @@ func TestMark(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	for _, blocks := range [][]Block{{{Off: -BlockSize}}, {{Off: 1}}, make([]Block, MaxBlocks+1)} {
+	for _, blocks := range [][]Block{{{Off: -blockSize}}, {{Off: 1}}, make([]Block, maxBlocks+1)} {
 		if (Sample{Blocks: blocks}).Check() == nil {
 			t.Errorf("%d blocks from the offset %d pass", len(blocks), blocks[0].Off)
 		}

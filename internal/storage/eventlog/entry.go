@@ -12,8 +12,8 @@ import (
 // MaxEntry is the size limit of an encoded Entry, in bytes.
 const MaxEntry = 512 << 10
 
-// ErrDamaged is the error for a line that is no intact entry.
-var ErrDamaged = errors.New("damaged entry of the event log")
+// errDamaged is the error for a line that is no intact entry.
+var errDamaged = errors.New("damaged entry of the event log")
 
 // Entry is an event as the log stores it and as peers exchange it. Nodes keep Body unchanged, so that it fits its
 // signature and keeps the fields of later releases.
@@ -50,15 +50,15 @@ func ParseEntry(line []byte) (Entry, error) {
 	checksum, rest, _ := bytes.Cut(line, []byte{'\t'})
 	sum, err := strconv.ParseUint(string(checksum), 16, 32)
 	if err != nil || uint32(sum) != crc32.Checksum(rest, castagnoli) {
-		return Entry{}, ErrDamaged
+		return Entry{}, errDamaged
 	}
 	fields := bytes.Split(rest, []byte{'\t'})
 	if len(fields) < 4 { // a later release may add fields
-		return Entry{}, ErrDamaged
+		return Entry{}, errDamaged
 	}
 	seq, err := strconv.ParseInt(string(fields[0]), 10, 64)
 	if err != nil || seq <= 0 {
-		return Entry{}, ErrDamaged
+		return Entry{}, errDamaged
 	}
 	return Entry{Seq: seq, Body: fields[1], Signature: string(fields[2]), local: fields[3]}, nil
 }
@@ -67,7 +67,7 @@ func ParseEntry(line []byte) (Entry, error) {
 func (e Entry) Event() (Event, error) {
 	var event Event
 	if err := json.Unmarshal(e.Body, &event); err != nil {
-		return event, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return event, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	event.Local = nil
 	if len(e.local) > 0 && json.Unmarshal(e.local, &event.Local) != nil {

@@ -29,8 +29,8 @@ const (
 	randomLength = 12
 )
 
-// ErrInboxFull is the error of a submission while marsd has not emptied the inbox for long.
-var ErrInboxFull = errors.New("the inbox of the event log is full")
+// errInboxFull is the error of a submission while marsd has not emptied the inbox for long.
+var errInboxFull = errors.New("the inbox of the event log is full")
 
 // Submit records events. It does not wait for marsd or for a sync.
 func (d Dir) Submit(events ...Event) error {
@@ -136,7 +136,7 @@ func (d Dir) checkRoom() error {
 	if err == nil {
 		err = marker.Close()
 	}
-	return errors.Join(ErrInboxFull, err)
+	return errors.Join(errInboxFull, err)
 }
 
 func (p *Pending) write(events []Event) error {

@@ -1,7 +1,7 @@
 package extent
 
-// This part of the package defines the granularity of change tracking. It grows with the device, so that a dirty bitmap has a
-// bounded size. Peers and stored files rely on these rules.
+// This file defines the granularity of change tracking. It grows with the device, so that a dirty bitmap has a bounded
+// size. Peers and stored files rely on these rules.
 
 const (
 	MinFineGranule = 64 << 10 // default of the smallest granule of a bitmap, in bytes

@@ -11,15 +11,15 @@ import (
 	"mars/internal/format/logrecord"
 )
 
-// MaxSnapshots is the most snapshots that a resource can have on one node, including those that were dropped.
-const MaxSnapshots = 256
+// maxSnapshots is the most snapshots that a resource can have on one node, including those that were dropped.
+const maxSnapshots = 256
 
 // Sentinel errors.
 var (
 	// ErrExists: a snapshot has this name.
 	ErrExists = errors.New("a snapshot of this name exists")
-	// ErrLimit: the resource has MaxSnapshots.
-	ErrLimit = fmt.Errorf("a resource can have at most %d snapshots on a node", MaxSnapshots)
+	// errLimit: the resource has maxSnapshots.
+	errLimit = fmt.Errorf("a resource can have at most %d snapshots on a node", maxSnapshots)
 	// ErrEnded: the snapshot was dropped or deleted.
 	ErrEnded = fmt.Errorf("the snapshot was dropped: %w", syscall.EIO)
 	// ErrDetached: the disk is closed.

@@ -26,8 +26,8 @@ type Disk interface {
 	Prefetch(off, length int64)
 }
 
-// VolumeDisk is a Disk with volumes that can be removed. Their addresses read as zeroes then.
-type VolumeDisk interface {
+// volumeDisk is a Disk with volumes that can be removed. Their addresses read as zeroes then.
+type volumeDisk interface {
 	Removed(off int64) bool
 }
 

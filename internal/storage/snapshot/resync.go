@@ -32,7 +32,7 @@ const sampleCount = 64
 
 // readSample reads a block of a disk with size bytes, and reports whether that is possible.
 func readSample(d Disk, block []byte, off, size int64) bool {
-	v, hasVolumes := d.(VolumeDisk)
+	v, hasVolumes := d.(volumeDisk)
 	return readDisk(d.ReadAt, block, off, size) == nil && !(hasVolumes && v.Removed(off))
 }
 
@@ -49,7 +49,7 @@ func sample(d Disk, size int64) map[int64]string {
 		}
 		if at < end && readSample(d, block, at, size) && !extent.AllZero(block) {
 			s := SampleOf(at, block)
-			sums[at] = hex.EncodeToString(s.Sum[:ComparedSampleBytes])
+			sums[at] = hex.EncodeToString(s.Sum[:comparedSampleBytes])
 		}
 	}
 	return sums

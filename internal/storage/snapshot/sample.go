@@ -7,14 +7,14 @@ import (
 	"sync"
 )
 
-// This part of the package recognises a disk by digests of some of its blocks. A sample names an address of the resource, which
-// never changes its meaning, so samples stay valid when volumes are added, grow or are removed.
+// This file recognises a disk by digests of some of its blocks. A sample names an address of the resource, which never
+// changes its meaning, so samples stay valid when volumes are added, grow or are removed.
 
 // SampleSize is the length of a sampled block, in bytes.
 const SampleSize = 4096
 
-// ComparedSampleBytes is how many bytes of a digest count. A file need not store more.
-const ComparedSampleBytes = 12
+// comparedSampleBytes is how many bytes of a digest count. A file need not store more.
+const comparedSampleBytes = 12
 
 // Sample is the digest of a block.
 type Sample struct {
@@ -46,7 +46,7 @@ func CompareSamples(samples []Sample, read func(block []byte, off int64) bool) (
 				now := SampleOf(s.Off, block)
 				mu.Lock()
 				places++
-				if !bytes.Equal(now.Sum[:ComparedSampleBytes], s.Sum[:ComparedSampleBytes]) {
+				if !bytes.Equal(now.Sum[:comparedSampleBytes], s.Sum[:comparedSampleBytes]) {
 					differ++
 				}
 				mu.Unlock()

@@ -140,14 +140,14 @@ func Open(cfg Config) *Store {
 	if err := s.load(); err != nil {
 		cfg.Log.Error("cannot open the snapshots", "error", err)
 	}
-	if o, ok := cfg.FS.(Observer); ok {
+	if o, ok := cfg.FS.(observer); ok {
 		o.StoreOpened(s)
 	}
 	return s
 }
 
-// Observer is a file layer that learns of each Store on it. A simulation has no exports, and reads snapshots that way.
-type Observer interface{ StoreOpened(*Store) }
+// observer is a file layer that learns of each Store on it. A simulation has no exports, and reads snapshots that way.
+type observer interface{ StoreOpened(*Store) }
 
 // StateDirOf returns Config.StateDir, by which an Observer tells the stores of a node apart.
 func StateDirOf(s *Store) string { return s.cfg.StateDir }
@@ -249,8 +249,8 @@ func (s *Store) admit(snap *Snapshot) error {
 		return ErrDetached
 	case s.Get(name) != nil:
 		return ErrExists
-	case !snap.retained() && !reserved && len(s.List()) >= MaxSnapshots:
-		return ErrLimit
+	case !snap.retained() && !reserved && len(s.List()) >= maxSnapshots:
+		return errLimit
 	}
 	return cmp.Or(s.later, MissingDir(s))
 }

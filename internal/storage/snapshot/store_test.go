@@ -62,14 +62,14 @@ func TestRefusals(t *testing.T) {
 	w := newWorld(t, testutil.Seed(t))
 	a, _ := w.take(Spec{Name: "a"})
 	_, exists := w.Take(Spec{Name: "a"}, w.at, w.size())
-	for len(w.List()) < MaxSnapshots {
+	for len(w.List()) < maxSnapshots {
 		w.take(Spec{Name: fmt.Sprint(len(w.List()))})
 	}
 	_, limit := w.Take(Spec{Name: "more"}, w.at, w.size())
 	p := make([]byte, 512)
 	beyond, readOnly := a.ReadAt(p, w.size()), a.WriteAt(p, 0)
 	w.Detach()
-	for _, c := range [][2]error{{exists, ErrExists}, {limit, ErrLimit}, {beyond, syscall.EINVAL}, {readOnly, syscall.EROFS}, {a.ReadAt(p, 0), ErrDetached}} {
+	for _, c := range [][2]error{{exists, ErrExists}, {limit, errLimit}, {beyond, syscall.EINVAL}, {readOnly, syscall.EROFS}, {a.ReadAt(p, 0), ErrDetached}} {
 		if !errors.Is(c[0], c[1]) {
 			t.Errorf("got %v, want %v", c[0], c[1])
 		}

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// This part of the package logs events that clients can cause as often as they like: at most one line for each kind and
-// interval.
+// This file logs events that clients can cause as often as they like: at most one line for each kind and interval.
 
 // QuietLogger writes at most one line for each kind and interval, and adds how many it has suppressed. Kinds must be
 // constants, so that the map stays small.

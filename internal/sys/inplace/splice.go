@@ -11,7 +11,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This part of the package passes pages of the page cache to a unix socket without a copy.
+// The code in splice*.go passes pages of the page cache to a unix socket without a copy.
 //
 // # Guarantees
 //

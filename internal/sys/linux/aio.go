@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This part of the package passes many direct reads or writes to the kernel in one system call (Linux AIO). Unlike io_uring, that is
+// This file passes many direct reads or writes to the kernel in one system call (Linux AIO). Unlike io_uring, that is
 // allowed in containers.
 //
 // # Guarantees

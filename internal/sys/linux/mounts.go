@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This part of the package reads the mount tables of Linux. It sends no request to a mounted file system, which may hang.
+// The code in mounts*.go reads the mount tables of Linux. It sends no request to a mounted file system, which may hang.
 
 // OwnMounts is the directory of this process.
 const OwnMounts = "/proc/self"

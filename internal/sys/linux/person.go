@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This part of the package tells a command that a person has typed from one of a script. A terminal alone proves nothing: ssh -tt,
+// This file tells a command that a person has typed from one of a script. A terminal alone proves nothing: ssh -tt,
 // Ansible and container runtimes give one to scripts.
 //
 // # Non-guarantees

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// This part of the package finds processes by their open files, in /proc.
+// This file finds processes by their open files, in /proc.
 
 // Process is a running program.
 type Process struct {

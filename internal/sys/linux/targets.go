@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// This part of the package lists what the storage targets of the kernel export: nvmet for NVMe, and LIO for iSCSI and other
-// transports of SCSI. They open devices and files without a process, so only configfs shows them.
+// This file lists what the storage targets of the kernel export: nvmet for NVMe, and LIO for iSCSI and other transports
+// of SCSI. They open devices and files without a process, so only configfs shows them.
 
 // TargetKind is the protocol of a target.
 type TargetKind string

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This part of the package returns the time since boot. It is the same in all processes of a machine, and setting the clock does
-// not change it.
+// This file returns the time since boot. It is the same in all processes of a machine, and setting the clock does not
+// change it.
 
 // Uptime returns the monotonic time of the machine. It advances like the clock of package time, also where a test fakes that.
 func Uptime() time.Duration { return atStart + time.Since(start) }

@@ -141,8 +141,7 @@ func restsOnServed(link string) bool {
 			return true
 		}
 	}
-	lower, _ := filepath.Glob(filepath.Join(dir, "slaves", "*")) // the pattern is valid
-	return slices.ContainsFunc(lower, restsOnServed)
+	return slices.ContainsFunc(linux.BlockDevice(dir).Lower(), func(lower linux.BlockDevice) bool { return restsOnServed(string(lower)) })
 }
 
 // hide covers the scratch directories and some paths.

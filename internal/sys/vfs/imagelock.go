@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This part of the package takes part in the locking by which QEMU and its tools protect disk images and block devices.
+// This file takes part in the locking by which QEMU and its tools protect disk images and block devices.
 //
 // QEMU holds a shared lock (F_OFD_SETLK) on byte 100+N of a file while it uses permission N, and on byte 200+N while it
 // denies that permission to others. It opens an image only if no other program holds the opposite byte. These locks do
@@ -22,11 +22,11 @@ const (
 
 // The errors for an image that another program uses.
 var (
-	ErrImageHasWriter = errors.New("QEMU or one of its tools has it open for writing")
-	ErrImageHasReader = errors.New("QEMU or one of its tools reads it, and needs it unchanged")
+	errImageHasWriter = errors.New("QEMU or one of its tools has it open for writing")
+	errImageHasReader = errors.New("QEMU or one of its tools reads it, and needs it unchanged")
 )
 
-// LockImage keeps QEMU from writing to the open file until it is closed. It returns ErrImageHasWriter if QEMU writes already.
+// LockImage keeps QEMU from writing to the open file until it is closed. It returns errImageHasWriter if QEMU writes already.
 //
 // QEMU can still read, so that qemu-img can copy a paused replica. A file system without such locks is no error.
 func LockImage(fd int) error {
@@ -34,7 +34,7 @@ func LockImage(fd int) error {
 		_ = unix.FcntlFlock(uintptr(fd), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: at, Len: 1})
 	}
 	if held(fd, writes) { // after the locks, so that of two programs that start at once one sees the other
-		return ErrImageHasWriter
+		return errImageHasWriter
 	}
 	return nil
 }
@@ -48,9 +48,9 @@ func CheckImageUnused(path string) error {
 	defer unix.Close(fd)
 	switch {
 	case held(fd, writes):
-		return ErrImageHasWriter
+		return errImageHasWriter
 	case held(fd, reads):
-		return ErrImageHasReader
+		return errImageHasReader
 	}
 	return nil
 }

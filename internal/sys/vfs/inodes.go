@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// InodeCounter is implemented by file layers that know the inodes of their file systems.
-type InodeCounter interface {
+// inodeCounter is implemented by file layers that know the inodes of their file systems.
+type inodeCounter interface {
 	// FreeInodes returns the free and the total inodes of the file system that contains name. total is 0 if it has no
 	// limit.
 	FreeInodes(name string) (free, total int64, err error)
@@ -24,7 +24,7 @@ func (osFS) FreeInodes(name string) (free, total int64, err error) {
 // UsedInodes returns how many percent of the inodes are in use in the file system that contains name, rounded down.
 // known is false if it has no limit, or does not tell.
 func UsedInodes(fsys FS, name string) (percent int64, known bool) {
-	counter, ok := fsys.(InodeCounter)
+	counter, ok := fsys.(inodeCounter)
 	if !ok {
 		return 0, false
 	}

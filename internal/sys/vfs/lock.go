@@ -9,15 +9,15 @@ import (
 // ErrLocked is the error of TryLock for a directory that another caller has locked.
 var ErrLocked = errors.New("it is locked")
 
-// Locker is a file layer that has locks of its own.
-type Locker interface {
+// locker is a file layer that has locks of its own.
+type locker interface {
 	TryLock(dir string) (unlock func(), err error)
 }
 
 // TryLock takes the exclusive advisory lock of a directory. A file layer in memory that is no Locker has one user, and
 // locks nothing.
 func TryLock(fsys FS, dir string) (unlock func(), err error) {
-	if l, ok := fsys.(Locker); ok {
+	if l, ok := fsys.(locker); ok {
 		return l.TryLock(dir)
 	}
 	f, err := fsys.OpenFile(dir, os.O_RDONLY, 0)

@@ -12,7 +12,7 @@ import (
 	"mars/internal/sys/wait"
 )
 
-// This part of the package limits how long a caller waits for a directory whose file system can hang.
+// This file limits how long a caller waits for a directory whose file system can hang.
 //
 // An operation that has failed by the limit goes on in the background, on its own copy of the data. Until it has ended,
 // further operations fail at once, so it cannot overwrite what they would write.

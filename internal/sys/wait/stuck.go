@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// This part of the package limits how long a caller waits for system calls that can block for ever.
+// This file limits how long a caller waits for system calls that can block for ever.
 
 // CallTimeout runs the calls to one disk or file system. The zero value is ready, and safe for concurrent use.
 type CallTimeout struct {

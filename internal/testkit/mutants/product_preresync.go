@@ -7,13 +7,13 @@ var preResyncSnapshotMutants = []Mutant{
 	// A full sync overwrites blocks without saving them.
 	{Name: "sync-saves-nothing", In: "snapshot.RecoveryWindow.SaveForSync", New: "return nil"},
 	// The kept state is released when everything is copied, before replay has passed the sync end.
-	{Name: "state-ends-with-copy", In: "resync.PreResyncKeeper.superseded", New: "in := k.r.Intent(); return in.Synced >= in.Size"},
+	{Name: "state-ends-with-copy", In: "resync.PreResyncKeeper.superseded", New: "in := k.r.MemberState(); return in.Synced >= in.Size"},
 	// The kept state stays after the sync.
 	{Name: "state-never-released", In: "resync.PreResyncKeeper.reviewFacts", New: "return nil"},
 	// After a crash, the disk counts as another one because its samples are overwritten.
 	{Name: "overwritten-disk-unknown", In: "snapshot.Store.overwritten", New: "return false"},
 	// A restored replica keeps the position of its sync.
-	{Name: "position-not-restored", In: "resync.PreResyncKeeper.restoreLinks", New: "in := k.r.Intent(); n.at = in.DiskPosition()"},
+	{Name: "position-not-restored", In: "resync.PreResyncKeeper.restoreLinks", New: "in := k.r.MemberState(); n.at = in.DiskPosition()"},
 	// A restored replica keeps the version links of its sync.
 	{Name: "history-not-restored", In: "resync.PreResyncKeeper.restoreHistory", New: "return nil"},
 	// A restored replica does not know the identity of its log.

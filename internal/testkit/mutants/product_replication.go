@@ -61,7 +61,7 @@ var replicationMutants = []Mutant{
 		In: "worker.logAges.recordAge", Old: "least, most, _ := ages.Age(at)", New: "return a.cfg.Now().Sub(stamp); OLD"},
 	// Names of discarded logs are used again, and old copies of them count; the engine still checks each log.
 	{Name: "names-identify-logs",
-		In: "worker.Worker.facts", Old: "w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage)", New: "if false { OLD }",
+		In: "worker.Worker.facts", Old: "w.logs.StaleFacts(&f, st, w.versions.Lineage)", New: "if false { OLD }",
 		Also: []Edit{
 			{In: "plan.decision.discard", New: "return false"},
 			{In: "plan.decision.unusedLog", New: "return d.NextOwn()"},
@@ -71,7 +71,7 @@ var replicationMutants = []Mutant{
 		In: "lineage.checkBase", Old: "if has.Position == needs.Position && !has",
 		New: "if true || has.Position == needs.Position && !has",
 		Also: []Edit{
-			{In: "worker.Worker.facts", Old: "w.logs.StaleFacts(&f.Facts, st, w.versions.Lineage)", New: "if false { OLD }"},
+			{In: "worker.Worker.facts", Old: "w.logs.StaleFacts(&f, st, w.versions.Lineage)", New: "if false { OLD }"},
 			{In: "plan.decision.discard", New: "return false"},
 			{In: "plan.decision.unusedLog", New: "return d.NextOwn()"},
 		}},

@@ -10,7 +10,7 @@ var sectorMutants = []Mutant{
 	{Name: "snapshot-not-rescued", In: "disk.snapshotDisk.ReadAt", Old: "if err != nil && s.readRepair != nil {", New: "if false {"},
 	// A sync does not mark the sectors that its source has lost.
 	{Name: "sync-forgets-loss",
-		In: "syncer.run.skipBadBlocks", Old: "chunk.MarkBadBlocks(gone, r.only)", New: "_ = gone; chunk.MarkBadBlocks(nil, r.only)"},
+		In: "syncer.run.skipBadBlocks", Old: "chunk.MarkBadBlocks(gone, r.only)", New: "chunk.MarkBadBlocks(gone[:0], r.only)"},
 	// A backup does not name the blocks that it lacks.
 	{Name: "backup-forgets-loss", In: "archiver.round.finish", Old: "h.Lost = img.Lost", New: "h.Lost = nil"},
 	// A member that joins a restored resource replays outdated data over its lost sectors.

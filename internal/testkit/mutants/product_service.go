@@ -7,7 +7,7 @@ var serviceMutants = []Mutant{
 		In:  "plan.servicePlanner.followKeys",
 		New: "if p.Failure.Step == StepStop { p.AnyUp, p.StartRecorded = false, false }"},
 	// A command does not wait for the service on the new primary.
-	{Name: "failed-start-ignored", In: "ops.AwaitService", Old: "|| incomplete || s.NoWait", New: "OLD || true"},
+	{Name: "failed-start-ignored", In: "ops.awaitService", Old: "|| incomplete || s.NoWait", New: "OLD || true"},
 	// A node that has lost the role without a handover does not stop its service.
 	{Name: "deposed-keeps-service",
 		In: "plan.servicePlanner.stopIn", Old: "force := p.hasLostRole()", New: "OLD; if force { return }"},

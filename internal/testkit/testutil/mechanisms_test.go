@@ -43,7 +43,7 @@ var mechanisms = []mechanism{
 			// Package member is built on these.
 			"cluster/model/diskstate/", "cluster/model/verifystate/", "cluster/model/pool/overdue.go",
 			// These write the links, and compare with what they have written.
-			"cluster/daemon/resync/replica.go", "cluster/daemon/attach/", "cluster/daemon/scrub/verifier.go",
+			"cluster/daemon/resync/replica.go", "cluster/daemon/attach/resize", "cluster/daemon/scrub/verifier.go",
 			"cluster/daemon/scrub/steps.go", "cluster/daemon/worker/publish.go",
 		},
 		sample: `healthy := schema.Verified.Of(c.Resource(), m).Get(t).Defect.Kind == ""`,

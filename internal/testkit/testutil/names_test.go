@@ -10,7 +10,7 @@ import (
 	"unicode"
 )
 
-// The files and identifiers that the DESIGN.md pages name exist, and so do the locks that comments name.
+// The files and identifiers that the pages in docs/internals/design name exist, and so do the locks that comments name.
 func TestNamesExist(t *testing.T) {
 	noName := func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 	quoted := regexp.MustCompile("`([\\w/.-]+)(\\(\\))?`")
@@ -25,7 +25,7 @@ func TestNamesExist(t *testing.T) {
 			return err
 		}
 		files[d.Name()] = true
-		if d.Name() == "DESIGN.md" {
+		if filepath.Base(filepath.Dir(path)) == "design" {
 			pages = append(pages, path)
 		}
 		if filepath.Ext(path) != ".go" {

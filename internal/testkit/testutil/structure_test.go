@@ -1,7 +1,6 @@
 package testutil
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -12,80 +11,68 @@ import (
 	"testing/fstest"
 )
 
-// floors orders the top-level directories. Outside its tests, a directory imports only from lower floors.
-var floors = map[string]int{"internal": 0, "logfile": 1, "symlinktree": 1, "transport": 1, "device": 2, "cluster": 3,
-	"cmd": 4, "bench": 5, "e2e": 5, "vmtest": 5}
-
-// layer is a set of folders below cluster, each with its subdirectories.
+// layer is a set of folders, each with its subdirectories.
 type layer struct {
-	name    string
+	row     int
 	folders []string
-	avoids  []string // the lower layers that it must not import
+	avoids  []string // the folders of lower rows that it must not import either
 }
 
-// layers is the list of docs/internals/ARCHITECTURE.md, from the top. No layer imports a higher one, so the folders of
-// cluster/internal have no cycle. Package cluster itself belongs to the first layer.
+// layers is the table of docs/internals/ARCHITECTURE.md. Outside its tests, a layer imports only itself and lower rows.
 var layers = []layer{
-	{name: "node", folders: []string{"internal/sim"}},
-	{name: "cli", folders: []string{"internal/cli", "cli", "admin"}, avoids: []string{"daemon", "planning"}},
-	{name: "controller", folders: []string{"internal/controller"}, avoids: []string{"daemon"}},
-	{name: "daemon", folders: []string{"internal/daemon", "export", "fetch", "fullsync", "local"}, avoids: []string{"command"}},
-	{name: "command", folders: []string{"internal/command"}, avoids: []string{"planning"}},
-	// The part of command that changes nothing, and that the daemon may use.
-	{name: "rules", folders: []string{"internal/command/rules", "internal/command/change"}, avoids: []string{"planning"}},
-	{name: "planning", folders: []string{"internal/planning", "plan"}},
-	{name: "finding", folders: []string{"internal/finding", "status", "trend"}},
-	{name: "storage", folders: []string{"internal/storage"}},
-	{name: "model", folders: []string{"internal/model", "history", "space"}},
+	{row: 10, folders: []string{"bench", "e2e", "vmtest", "cluster/sim"}},
+	{row: 9, folders: []string{"cmd"}},
+	// Package cluster only connects the parts of a node. What acts on a resource or its logs belongs to the worker.
+	{row: 8, folders: []string{"cluster"}, avoids: []string{"cluster/plan", "cluster/daemon/replica", "cluster/daemon/fetch",
+		"cluster/daemon/resync", "cluster/model/history", "logfile"}},
+	{row: 7, folders: []string{"cluster/admin"}, avoids: []string{"cluster/daemon", "cluster/plan"}},
+	{row: 7, folders: []string{"cluster/controller"}, avoids: []string{"cluster/daemon", "cluster/plan"}},
+	{row: 6, folders: []string{"cluster/command"}, avoids: []string{"cluster/plan"}},
+	{row: 6, folders: []string{"cluster/daemon"}},
+	{row: 5, folders: []string{"cluster/command/rules", "cluster/command/change"}, avoids: []string{"device", "transport"}},
+	{row: 5, folders: []string{"cluster/plan"}, avoids: []string{"device", "transport"}},
+	{row: 4, folders: []string{"cluster/status"}},
+	{row: 3, folders: []string{"cluster/model"}},
+	{row: 3, folders: []string{"device"}},
+	{row: 2, folders: []string{"logfile"}},
+	{row: 2, folders: []string{"symlinktree"}},
+	{row: 2, folders: []string{"transport"}},
+	{row: 1, folders: []string{"internal"}},
 }
 
-// layerOf returns the index of the layer with the nearest folder around a package of cluster; -1 if there is none.
-func layerOf(pkg string) int {
-	if pkg == "cluster" {
-		return 0
-	}
-	for dir := strings.TrimPrefix(pkg, "cluster/"); dir != "."; dir = path.Dir(dir) {
+// isIn reports whether a package lies in one of the folders.
+func isIn(pkg string, folders ...string) bool {
+	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(pkg+"/", folder+"/") })
+}
+
+// layerOf returns the layer with the nearest folder around a package; nil if there is none. A new folder of cluster does
+// not belong to package cluster.
+func layerOf(pkg string) *layer {
+	for dir := pkg; dir != "." && (dir != "cluster" || pkg == dir); dir = path.Dir(dir) {
 		for i, l := range layers {
 			if slices.Contains(l.folders, dir) {
-				return i
+				return &layers[i]
 			}
 		}
 	}
-	return -1
-}
-
-// layerFault returns why one package of cluster must not import another; "" if it may.
-func layerFault(from, to string) string {
-	importer := layerOf(from)
-	imported := layerOf(to)
-	if importer < 0 || imported < 0 {
-		return "one of them belongs to no layer"
-	}
-	if imported < importer || slices.Contains(layers[importer].avoids, layers[imported].name) {
-		return fmt.Sprintf("the layer %s must not import the layer %s", layers[importer].name, layers[imported].name)
-	}
-	return ""
+	return nil
 }
 
 // importFault returns why one package must not import another; "" if it may.
 func importFault(from, to string) string {
-	top, _, _ := strings.Cut(from, "/")
-	other, _, _ := strings.Cut(to, "/")
+	importer, imported := layerOf(from), layerOf(to)
 	switch {
-	case from == "cluster" && slices.ContainsFunc(notForNode, func(prefix string) bool { return strings.HasPrefix(to, prefix) }):
-		return "that is the job of the worker or of one of its parts"
-	case top != other && floors[other] >= floors[top]:
-		return "it is not on a lower floor"
-	case top == "cluster" && other == top:
-		return layerFault(from, to)
+	case importer == nil || imported == nil:
+		return "one of them belongs to no layer"
+	case importer != imported && imported.row >= importer.row:
+		return "it is not in a lower row"
+	case isIn(to, importer.avoids...):
+		return "the layer must not use it"
+	case isIn(from, "cmd/marsadm") && (to == "cluster" || isIn(to, "cluster/admin", "cluster/daemon", "cluster/plan")):
+		return "marsadm calls package ops, and meets marsd only in the tree"
 	}
 	return ""
 }
-
-// notForNode has the packages that package cluster must not import, although they are below it. It only connects the
-// parts of a node. Code that acts on a resource or its logs belongs to the worker and its parts.
-var notForNode = []string{"cluster/plan/", "cluster/daemon/replica", "cluster/model/history",
-	"cluster/daemon/fetch", "cluster/daemon/resync", "logfile"}
 
 var ownImport = regexp.MustCompile(`^(?:import |\t)(?:[\w.]+ )?"mars/([\w/]+)"\s`)
 
@@ -125,33 +112,32 @@ func TestStructure(t *testing.T) {
 // Negative control: TestStructure finds each kind of fault.
 func TestStructureFinds(t *testing.T) {
 	root := fstest.MapFS{
-		"internal/up.go":       {Data: []byte("import \"mars/logfile\"\n")},
-		"logfile/sideways.go":  {Data: []byte("import (\n\tx \"mars/transport\"\n\t\"mars/internal/sys/vfs\"\n)\n")},
-		"cluster/status/up.go": {Data: []byte("import \"mars/cluster/plan\"\n")},
-
-		"cluster/round.go":                       {Data: []byte("import \"mars/cluster/daemon/replica\"\n")},
-		"cluster/internal/daemon/worker/node.go": {Data: []byte("import \"mars/cluster\"\n")},
+		"logfile/named.go": {Data: []byte("import (\n\tx \"mars/transport\"\n\t\"mars/internal/sys/vfs\"\n)\n")},
 	}
 	for from, to := range map[string]string{
-		// a higher layer
-		"model/pool":              "storage/poolstore",
-		"storage/verify":          "finding",
-		"finding":                 "planning",
-		"planning/roleplan":       "command/rules",
-		"command/rules/poolrules": "command/control",
-		"command/ops/pitrops":     "daemon/pitr",
-		"daemon/peers":            "cli/macro",
-		"daemon/fencing":          "controller/runner",
-		// a lower layer that is avoided
-		"command/ops/poolops": "planning/roleplan",
-		"daemon/pitr":         "command/ops/pitrops",
-		"cli/adm":             "daemon/archiver",
-		"controller/agent":    "daemon/peers",
+		// a higher row
+		"internal/sys/vfs":      "logfile",
+		"cluster/model/pool":    "cluster/status",
+		"cluster/status":        "cluster/plan",
+		"cluster/command/rules": "cluster/command/control",
+		"cluster/daemon/worker": "cluster",
+		"cluster/daemon/peers":  "cluster/controller",
+		// the same row
+		"cluster/model/job":   "device",
+		"cluster/plan":        "cluster/command/rules",
+		"cluster/daemon/pitr": "cluster/command/ops",
+		"cluster/admin":       "cluster/controller",
+		// a lower row that is avoided
+		"cluster":                "cluster/daemon/replica",
+		"cluster/command/ops":    "cluster/plan",
+		"cluster/command/change": "transport",
+		"cluster/controller":     "cluster/daemon/peers",
+		"cmd/marsadm/cli":        "cluster/daemon/archiver",
 		// no layer
-		"new":       "model/pool",
-		"cli/macro": "new",
+		"cluster/new": "cluster/model/pool",
+		"cmd/marsd":   "new",
 	} {
-		root["cluster/internal/"+from+"/wrong.go"] = &fstest.MapFile{Data: []byte("import \"mars/cluster/internal/" + to + "\"\n")}
+		root[from+"/wrong.go"] = &fstest.MapFile{Data: []byte("import \"mars/" + to + "\"\n")}
 	}
 	if got := structureFaults(t, root); len(got) != len(root) {
 		t.Errorf("%q, want %d faults", got, len(root))

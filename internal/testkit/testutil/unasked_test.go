@@ -47,7 +47,7 @@ func TestStructureOneOpenerOfSessions(t *testing.T) {
 }
 
 func TestStructureNoEndlessLoopInCommands(t *testing.T) {
-	forProductFiles(t, "cluster/internal/command", func(name, text string) {
+	forProductFiles(t, "cluster/command", func(name, text string) {
 		for _, place := range endlessLoops(t, name, text) {
 			t.Errorf("%s: only the context of the caller ends this loop: make it a controller", place)
 		}

@@ -7,9 +7,9 @@ import (
 	"io"
 )
 
-// This part of the package carries one stream of bytes over a changing number of TCP connections, its substreams, because a
-// single connection cannot fill a WAN. The writer cuts the stream into segments, and gives each to a substream that has
-// room. The reader puts them back in order.
+// The code in bundle*.go carries one stream of bytes over a changing number of TCP connections, its substreams, because
+// a single connection cannot fill a WAN. The writer cuts the stream into segments, and gives each to a substream that
+// has room. The reader puts them back in order.
 //
 // # Guarantees
 //

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,6 +17,7 @@ import (
 	"mars/cluster/model/service"
 	"mars/internal/format/conf"
 	"mars/internal/format/input"
+	"mars/internal/sys/linux"
 	"mars/internal/sys/lists"
 )
 
@@ -147,42 +146,18 @@ func (c *checker) obstacle(name string, serviceRuns bool) string {
 
 // runCheck runs a program in a process group of its own, and leaves no process of that group behind.
 func runCheck(ctx context.Context, program string, env []string) error {
-	var output outputTail
-	cmd := exec.CommandContext(ctx, program)
-	cmd.Env = env
-	cmd.Dir = "/"
-	cmd.Stdout = &output
-	cmd.Stderr = &output
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.WaitDelay = outputDelay
-	if err := cmd.Start(); err != nil {
+	output := &linux.Tail{Limit: maxOutput}
+	state, err := linux.Program{Line: []string{program}, Env: env, Output: output, OutputDelay: outputDelay}.Run(ctx)
+	if err != nil {
 		return fmt.Errorf("%w: %w", service.ErrCheckUnusable, err)
 	}
-	pid := cmd.Process.Pid
-	// The check has inherited the protection of marsd from the OOM killer.
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte("0"), 0)
-	awaitExit(pid)
-	_ = unix.Kill(-pid, unix.SIGKILL) // the group can be empty
-	_ = cmd.Wait()                    // ProcessState has the result
-
-	state := cmd.ProcessState
 	switch code := state.ExitCode(); {
 	case code == 0:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case code == exitNotExecutable, code == exitNotFound:
-		return fmt.Errorf("%w: %s", service.ErrCheckUnusable, output.lastLineOr(state.String()))
+		return fmt.Errorf("%w: %s", service.ErrCheckUnusable, lastLineOr(output, state.String()))
 	}
-	return fmt.Errorf("has failed: %s", output.lastLineOr(state.String()))
-}
-
-// awaitExit waits for the end of a child without reaping it, so that no other process can get its ID yet.
-func awaitExit(pid int) {
-	for {
-		err := unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)
-		if !errors.Is(err, unix.EINTR) {
-			return
-		}
-	}
+	return fmt.Errorf("has failed: %s", lastLineOr(output, state.String()))
 }

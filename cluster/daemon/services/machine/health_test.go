@@ -117,7 +117,7 @@ func TestNetworkHealth(t *testing.T) {
 	ip := inOwnNetwork(t)
 	address := netip.MustParsePrefix("192.0.2.10/24")
 	allowed, _ := conf.ParseAllowance([]string{address.String()})
-	n := &network{allowed: allowed, record: record[IPAddress](t.TempDir() + "/address")}
+	n := &network{allowed: allowed, record: record[ipAddress](t.TempDir() + "/address")}
 	for _, step := range []struct {
 		command, fault         string
 		obstacle, lacksNetwork bool

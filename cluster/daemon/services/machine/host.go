@@ -83,7 +83,7 @@ func (h *host) newMachine(r symlinktree.Resource) *machine {
 	dir := filepath.Join(h.bootDir(), string(r))
 	return &machine{
 		host: h, res: r, dir: dir, grown: map[string]int64{}, proven: map[string]bool{}, owners: map[string]bool{},
-		network:   &network{allowed: h.Allowed, record: record[IPAddress](filepath.Join(dir, "address"))},
+		network:   &network{allowed: h.Allowed, record: record[ipAddress](filepath.Join(dir, "address"))},
 		started:   record[start](filepath.Join(dir, "started")),
 		mountTest: make(slot, 1), freezeTest: make(slot, 1),
 		checker: &checker{dirs: programDirs(conf.CheckDir)}, types: map[string]string{},

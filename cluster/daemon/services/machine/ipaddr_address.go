@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This part of the package adds IP addresses with a lifetime to the interfaces of Linux, and announces them. marsd uses it for
-// the virtual IP of a service.
+// The code in ipaddr*.go adds IP addresses with a lifetime to the interfaces of Linux, and announces them. marsd uses
+// it for the virtual IP of a service.
 //
 // # Guarantees
 //
@@ -25,19 +25,19 @@ import (
 //   - That removal can be a second late.
 //   - The package does not check whether another machine has the address.
 
-// IPAddress is an address on an interface.
-type IPAddress struct {
+// ipAddress is an address on an interface.
+type ipAddress struct {
 	Interface int          `json:"interface"` // its index
 	Prefix    netip.Prefix `json:"prefix"`
 }
 
-// ListAddresses returns the addresses of all interfaces.
-func ListAddresses() ([]IPAddress, error) {
+// listAddresses returns the addresses of all interfaces.
+func listAddresses() ([]ipAddress, error) {
 	replies, err := request(unix.RTM_GETADDR, netlink.Dump, make([]byte, unix.SizeofIfAddrmsg))
 	if err != nil {
 		return nil, fmt.Errorf("list the addresses: %w", err)
 	}
-	var list []IPAddress
+	var list []ipAddress
 	for _, reply := range replies {
 		if a := decode(reply.Data); a.Prefix.IsValid() {
 			list = append(list, a)
@@ -47,9 +47,9 @@ func ListAddresses() ([]IPAddress, error) {
 }
 
 // decode reads a struct ifaddrmsg and its attributes. Beside IFA_LOCAL, IFA_ADDRESS is that of the peer.
-func decode(message []byte) IPAddress {
+func decode(message []byte) ipAddress {
 	if len(message) < unix.SizeofIfAddrmsg {
-		return IPAddress{}
+		return ipAddress{}
 	}
 	attributes, _ := netlink.UnmarshalAttributes(message[unix.SizeofIfAddrmsg:])
 	var ip netip.Addr
@@ -58,11 +58,11 @@ func decode(message []byte) IPAddress {
 			ip, _ = netip.AddrFromSlice(a.Data)
 		}
 	}
-	return IPAddress{Interface: int(binary.NativeEndian.Uint32(message[4:])), Prefix: netip.PrefixFrom(ip, int(message[1]))}
+	return ipAddress{Interface: int(binary.NativeEndian.Uint32(message[4:])), Prefix: netip.PrefixFrom(ip, int(message[1]))}
 }
 
 // Set adds the address, or replaces its lifetime. That counts in whole seconds; 0 means no end.
-func (a IPAddress) Set(lifetime time.Duration) error {
+func (a ipAddress) Set(lifetime time.Duration) error {
 	valid := uint32(math.MaxUint32)
 	if lifetime != 0 {
 		valid = uint32(lifetime / time.Second)
@@ -86,7 +86,7 @@ func (a IPAddress) Set(lifetime time.Duration) error {
 }
 
 // Remove removes the address if it is there.
-func (a IPAddress) Remove() error {
+func (a ipAddress) Remove() error {
 	err := a.change(unix.RTM_DELADDR, 0)
 	if err == nil || errors.Is(err, unix.EADDRNOTAVAIL) || errors.Is(err, unix.ENODEV) {
 		return nil
@@ -94,7 +94,7 @@ func (a IPAddress) Remove() error {
 	return fmt.Errorf("remove the address %s: %w", a.Prefix, err)
 }
 
-func (a IPAddress) change(kind netlink.HeaderType, flags netlink.HeaderFlags, attributes ...netlink.Attribute) error {
+func (a ipAddress) change(kind netlink.HeaderType, flags netlink.HeaderFlags, attributes ...netlink.Attribute) error {
 	family := byte(unix.AF_INET)
 	if a.Prefix.Addr().Is6() {
 		family = unix.AF_INET6

@@ -12,7 +12,7 @@ import (
 const ethernetLength = 6 // of an address, in bytes
 
 // Announce tells the neighbours on an Ethernet that this interface has the address now.
-func (a IPAddress) Announce() error {
+func (a ipAddress) Announce() error {
 	link, err := net.InterfaceByIndex(a.Interface)
 	if err != nil || len(link.HardwareAddr) != ethernetLength {
 		return err

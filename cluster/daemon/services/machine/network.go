@@ -15,7 +15,7 @@ import (
 // network is the services.Network of one resource.
 type network struct {
 	allowed conf.Allowance
-	record  record[IPAddress] // written before the virtual IP is added
+	record  record[ipAddress] // written before the virtual IP is added
 
 	mu     sync.Mutex
 	placed netip.Prefix // the last virtual IP for which an interface was found
@@ -49,12 +49,12 @@ func (n *network) SetAddress(prefix netip.Prefix, lifetime time.Duration) error 
 }
 
 // place chooses the interface for a virtual IP.
-func (n *network) place(prefix netip.Prefix) (address IPAddress, err error) {
+func (n *network) place(prefix netip.Prefix) (address ipAddress, err error) {
 	ip := prefix.Addr()
 	if !n.allowed.AllowsAddress(ip) {
 		return address, fmt.Errorf("the setting %s lacks %s", conf.AllowanceSetting, ip)
 	}
-	all, err := ListAddresses()
+	all, err := listAddresses()
 	if err != nil {
 		return address, err
 	}
@@ -62,7 +62,7 @@ func (n *network) place(prefix netip.Prefix) (address IPAddress, err error) {
 	if taken.Prefix == prefix && slices.Contains(all, taken) && !taken.IsStranded(all) {
 		return taken, nil
 	}
-	var best IPAddress
+	var best ipAddress
 	for _, a := range all {
 		switch {
 		case a == taken:
@@ -79,7 +79,7 @@ func (n *network) place(prefix netip.Prefix) (address IPAddress, err error) {
 	if prefix.Bits() != best.Prefix.Bits() && !prefix.IsSingleIP() {
 		return address, fmt.Errorf("the virtual IP %s needs the prefix length of its network %s", prefix, best.Prefix.Masked())
 	}
-	return IPAddress{Interface: best.Interface, Prefix: prefix}, nil
+	return ipAddress{Interface: best.Interface, Prefix: prefix}, nil
 }
 
 // DropAddress removes the virtual IP that marsd has added.

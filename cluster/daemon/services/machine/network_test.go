@@ -47,7 +47,7 @@ func TestAddressInKernel(t *testing.T) {
 			ip := inOwnNetwork(t)
 			ip("address add dev near nodad " + c.own)
 			allowed, _ := conf.ParseAllowance([]string{c.own, c.service, c.elsewhere})
-			n := &network{allowed: allowed, record: record[IPAddress](t.TempDir() + "/address")}
+			n := &network{allowed: allowed, record: record[ipAddress](t.TempDir() + "/address")}
 			address := netip.MustParsePrefix(c.service)
 			isThere := func() bool { return strings.Contains(ip("address show dev near"), c.service) }
 			set := func(lifetime time.Duration) {
@@ -99,7 +99,7 @@ func TestRouteReturnsWithOwnAddress(t *testing.T) {
 	}
 	address := netip.MustParsePrefix("192.0.2.10/24")
 	allowed, _ := conf.ParseAllowance([]string{address.String()})
-	n := &network{allowed: allowed, record: record[IPAddress](t.TempDir() + "/address")}
+	n := &network{allowed: allowed, record: record[ipAddress](t.TempDir() + "/address")}
 	renew := func() {
 		t.Helper()
 		if err := n.SetAddress(address, services.Forever); err != nil {

@@ -8,22 +8,14 @@ import (
 	"unicode"
 
 	"mars/internal/format/redact"
+	"mars/internal/sys/linux"
 )
 
-// maxOutput is how many bytes an outputTail keeps.
+// maxOutput is how many bytes of the end of an output are kept.
 const maxOutput = 4096
 
-// outputTail keeps the end of the output of a program, however much that writes.
-type outputTail struct{ text []byte }
-
-func (o *outputTail) Write(p []byte) (int, error) {
-	o.text = append(o.text, p...)
-	o.text = o.text[max(0, len(o.text)-maxOutput):]
-	return len(p), nil
-}
-
-func (o *outputTail) lastLineOr(none string) string {
-	lines := printableLines(string(o.text))
+func lastLineOr(output *linux.Tail, none string) string {
+	lines := printableLines(output.String())
 	if len(lines) == 0 {
 		return none
 	}
@@ -49,7 +41,7 @@ type outputFile struct {
 	mu      sync.Mutex
 	file    *os.File
 	written int
-	rest    outputTail
+	rest    linux.Tail
 }
 
 func createOutputFile(path string) (*outputFile, error) {
@@ -57,7 +49,7 @@ func createOutputFile(path string) (*outputFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &outputFile{file: file}, nil
+	return &outputFile{file: file, rest: linux.Tail{Limit: maxOutput}}, nil
 }
 
 func (o *outputFile) Write(p []byte) (int, error) {
@@ -73,8 +65,8 @@ func (o *outputFile) Write(p []byte) (int, error) {
 func (o *outputFile) Close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.rest.text) > 0 {
-		fmt.Fprintf(o.file, "\n[...]\n%s", o.rest.text)
+	if rest := o.rest.String(); rest != "" {
+		fmt.Fprintf(o.file, "\n[...]\n%s", rest)
 	}
 	o.file.Close()
 }

@@ -13,6 +13,14 @@ import (
 const writeBytes = 256 << 10
 
 // builder fills a run with sorted entries, from the leaves upwards.
+//
+// A run is a B-tree that never changes, so it is built in one pass, with one unfinished page for each level. A full page
+// is appended to the run, and the level above gets an item with its number and its bounds. Entries are ranges, and a
+// long one can reach beyond later ones, so the bounds have the largest end of the page, not that of its last entry.
+//
+// Pages get their numbers in the order in which they are finished, and a parent is finished after its children. So the
+// file is written in sequence, and the last page is the root: run.root counts the pages while the run is built, and
+// names the root afterwards. The header comes last, after a sync, so a file with a valid header is complete.
 type builder struct {
 	run     *run
 	levels  []*page // the unfinished page of each level
@@ -44,7 +52,7 @@ func (b *builder) add(level int, it item) {
 // finishPage moves the page of a level to the run, and returns its item for the next level.
 func (b *builder) finishPage(level int) item {
 	r, p := b.run, b.levels[level]
-	r.root++
+	r.root++ // the number of this page
 	bounds := p.item(0)
 	for i := range p.count() {
 		it := p.item(i)
