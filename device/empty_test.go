@@ -209,10 +209,10 @@ func TestSyncWithEmptyRanges(t *testing.T) {
 		_, err := w.e.FullSync(t.Context(), asked(source), only, 0, trimmedSize, func(SyncProgress) {})
 		must(t, err)
 		must(t, diff(w.diskContent(), src.diskContent()))
-		if n := source.digested.Load(); n > DefaultGranule {
+		if n := source.digested.Load(); n > DefaultGranule+4096 { // its granule, and then the block itself
 			t.Errorf("the source has read %d bytes for one block", n)
 		}
-		w.afterPowerCut().wantEmpty(trimmedSize - DefaultGranule)
+		w.afterPowerCut().wantEmpty(trimmedSize - 4096)
 	}
 }
 

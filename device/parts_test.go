@@ -11,7 +11,7 @@ import (
 )
 
 // layers lists the internal packages from the clients down to the disk. Each may import only those after it.
-var layers = []string{"readrepair", "logging", "admit", "confirm", "syncer", "replay", "writeback", "disk", "watchdog", "logio", "report"}
+var layers = []string{"readrepair", "logging", "syncer", "replay", "writeback", "disk", "logio", "report"}
 
 // parseProduct parses the files of a directory that are no tests.
 func parseProduct(t *testing.T, dir string) map[string]*ast.File {

@@ -85,7 +85,7 @@ func TestAbsence(t *testing.T) {
 	links, _ := farBehind()
 	returned := with(givenUp, "replay-c", "log-000000005-b,0,0", "version-000000005-c", links["version-000000005-b"])
 	tagOfA := schema.Buildtag.Of("a").Path
-	asks := tree("./"+tagOfA, "x", "actual-a/trailing", `{"crowding":["c"]}`)
+	asks := tree("../"+tagOfA, "x", "actual-a/trailing", `{"crowding":["c"]}`)
 	_, level := schema.Capability.Of("a").To(schema.Capable{Level: 7, Tag: "x"})
 	returns := tree("defaults/auto-resync", "1", "../actual-c/buildtag", "x", "../actual-c/capability", level)
 	_, level08 := schema.Capability.Of("c").To(schema.Capable{Level: 8, Tag: "x"})
@@ -193,7 +193,7 @@ func TestPurgeAwaitsRecords(t *testing.T) {
 		{"... until that has read the logs", hasRead, all(), everywhere},
 		{"... or is silent", reads, func(f *Facts) { f.Alive = nil }, everywhere},
 		{"... or has closed its disk", with(reads, "actual-a/is-attached", "0"), all(), everywhere},
-		{"... or is full", with(reads, "./"+schema.SpaceLevel.Of("a").Path, "2"), all(), everywhere},
+		{"... or is full", with(reads, "../"+schema.SpaceLevel.Of("a").Path, "2"), all(), everywhere},
 		{"its own space is used up", reads, usedUp, everywhere},
 		{"a burst would use it up", reads, burst, everywhere},
 		{"a new primary waits for its own record", hasRead, unrecorded, ""},

@@ -59,7 +59,7 @@ func treeWith(t testing.TB, links map[string]string) *symlinktree.Tree {
 		if v == "" {
 			continue
 		}
-		full, global := strings.CutPrefix(path, "./") // outside of the resource
+		full, global := strings.CutPrefix(path, "../") // outside of the resource
 		if !global {
 			full = "resource-r0/" + path
 		}

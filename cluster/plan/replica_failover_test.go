@@ -97,7 +97,7 @@ func TestAutomaticFailover(t *testing.T) {
 			"update record without standbys; say:" + ReasonEmergency + "; bypass log, next log-000000013-b"},
 
 		{"failed disk", switchedOn, diskFails, "update record; order handover to a"},
-		{"failed disk, drained standby", with(switchedOn, "./"+schema.Drained.Of("a").Path, "1"), diskFails, "update record; order handover to c"},
+		{"failed disk, drained standby", with(switchedOn, "../"+schema.Drained.Of("a").Path, "1"), diskFails, "update record; order handover to c"},
 		{"failed disk, switched off", leadingTree(), diskFails, "update record"},
 	})
 }

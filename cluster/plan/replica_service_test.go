@@ -326,7 +326,7 @@ func TestFailedServiceMoves(t *testing.T) {
 			facts.Choice.Settings.To = to
 		}
 	}
-	drained := linked("./"+schema.Drained.Of("a").Path, "1")
+	drained := linked("../"+schema.Drained.Of("a").Path, "1")
 	tried := schema.ServiceReport{Failure: "exit 1"}
 	lostNetwork := func(c *serviceCase) {
 		c.Failure = ServiceFailure{}

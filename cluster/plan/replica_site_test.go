@@ -76,7 +76,7 @@ func TestRelay(t *testing.T) {
 		{"a member beside the primary confirms", besidePrimary, withD, ""},
 		{"that member is silent", besidePrimary, viaC, leaves},
 		{"it is paused", relayed("todo-c/connect", "0"), viaC, leaves},
-		{"it differs", relayed("./"+schema.Verified.Of("r0", "c").Path, wrongCopy), viaC, leaves},
+		{"it differs", relayed("../"+schema.Verified.Of("r0", "c").Path, wrongCopy), viaC, leaves},
 		{"it is a backup node", relayed("../todo-global/backup-c", "r0"), viaC, leaves},
 		{"it is at a third site", relayed("../actual-c/pool-p", poolAt("north")), viaC, leaves},
 		{"the primary is at this site", relayed("../actual-a/pool-p", poolAt("west")), viaC, leaves},
@@ -128,7 +128,7 @@ func TestSuppliers(t *testing.T) {
 	}{
 		"a neighbour":                {atTwoSites(), true},
 		"in its own sync":            {atTwoSites("syncstatus-c", "512"), true},
-		"it differs":                 {atTwoSites("./"+schema.Verified.Of("r0", "c").Path, wrongCopy), false},
+		"it differs":                 {atTwoSites("../"+schema.Verified.Of("r0", "c").Path, wrongCopy), false},
 		"a preferred backup node":    {atTwoSites("../todo-global/backup-c", "r0", "connect-b", "c"), false},
 		"the primary is preferred":   {atTwoSites("connect-b", "a,c"), false},
 		"the neighbour is preferred": {atTwoSites("connect-b", "c,a"), true},

@@ -28,7 +28,7 @@ func TestAdviceRefusedPrimary(t *testing.T) {
 		t.Errorf("marsd --check accepts the upgrade beside a running hosta: %v: %s", err, said)
 	}
 	rig.WantSaid(b, 1, "which cannot work with version", "set-sync-durable", "r0", "on")
-	if _, said, _ := b.Try("status"); !strings.Contains(said, "marsadm changes nothing here") {
+	if _, said, _ := b.Try("status"); !strings.Contains(said, "this node refuses all changes") {
 		t.Errorf("status does not warn of the old marsd: %s", said)
 	}
 	b.Stop()

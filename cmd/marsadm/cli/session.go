@@ -58,7 +58,7 @@ func (s *session) open(v *verb) error {
 	}
 	err = s.CheckLocalRelease()
 	if err != nil && !v.changes() {
-		s.Warn("%v, so marsadm changes nothing here", err)
+		s.Warn("%v, so this node refuses all changes", err)
 		return nil
 	}
 	return err

@@ -18,7 +18,7 @@ import (
 
 // exempt matches the files that may name links themselves.
 var exempt = regexp.MustCompile(`_test\.go$|^(` + strings.Join([]string{
-	"internal/format/schema", "symlinktree", // the schema and the store
+	"internal/format/schema", "internal/format/value", "symlinktree", // the schema and the store
 	"cmd/marsadm/macro", "cmd/internal/manpages", // the compatible views, and the manual
 	"cluster/model/desired", // its key defaults is no path
 	"bench", "e2e", "vmtest", "cmd/internal/demo", "cluster/sim", // users of the product

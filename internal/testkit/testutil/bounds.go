@@ -24,7 +24,7 @@ func DocumentedBounds(t testing.TB) (told map[string]string, section string) {
 		t.Fatal("docs/internals/WIRE-PROTOCOL.md has no section 7")
 	}
 	told = map[string]string{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)`[^|]*\\| ([^ |]+) \\|").FindAllStringSubmatch(section, -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `([\\w.]+)`[^|]*\\| ([^ |]+) \\|").FindAllStringSubmatch(section, -1) {
 		told[m[1]] = m[2]
 	}
 	return told, strings.Join(strings.Fields(section), " ")

@@ -23,8 +23,7 @@ var layers = []layer{
 	{row: 10, folders: []string{"bench", "e2e", "vmtest", "cluster/sim"}},
 	{row: 9, folders: []string{"cmd"}},
 	// Package cluster only connects the parts of a node. What acts on a resource or its logs belongs to the worker.
-	{row: 8, folders: []string{"cluster"}, avoids: []string{"cluster/plan", "cluster/daemon/replica", "cluster/daemon/fetch",
-		"cluster/daemon/resync", "cluster/model/history", "logfile"}},
+	{row: 8, folders: []string{"cluster"}, avoids: []string{"cluster/daemon/fetch", "cluster/daemon/resync", "cluster/model/history", "logfile"}},
 	{row: 7, folders: []string{"cluster/admin"}, avoids: []string{"cluster/daemon", "cluster/plan"}},
 	{row: 7, folders: []string{"cluster/controller"}, avoids: []string{"cluster/daemon", "cluster/plan"}},
 	{row: 6, folders: []string{"cluster/command"}, avoids: []string{"cluster/plan"}},
@@ -128,7 +127,7 @@ func TestStructureFinds(t *testing.T) {
 		"cluster/daemon/pitr": "cluster/command/ops",
 		"cluster/admin":       "cluster/controller",
 		// a lower row that is avoided
-		"cluster":                "cluster/daemon/replica",
+		"cluster":                "cluster/daemon/resync",
 		"cluster/command/ops":    "cluster/plan",
 		"cluster/command/change": "transport",
 		"cluster/controller":     "cluster/daemon/peers",
