@@ -20,7 +20,7 @@ import (
 var exempt = regexp.MustCompile(`_test\.go$|^(` + strings.Join([]string{
 	"internal/format/schema", "internal/format/value", "symlinktree", // the schema and the store
 	"cmd/marsadm/macro", "cmd/internal/manpages", // the compatible views, and the manual
-	"cluster/model/desired", // its key defaults is no path
+	"cluster/model/desired",                                      // its key defaults is no path
 	"bench", "e2e", "vmtest", "cmd/internal/demo", "cluster/sim", // users of the product
 	"cluster/model/history/historytest", "cluster/command/rules/rulestest", // test equipment
 	"internal/testkit/memtree", "internal/testkit/overlay",
