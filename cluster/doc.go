@@ -1,6 +1,6 @@
 // Package cluster runs one node of a cluster. It configures, connects, starts and stops the parts in internal/daemon,
 // which exchange the symlink tree with the peers, and bring each resource of this node to the state that the tree asks
-// for. See docs/internals/design/node.md beside this file.
+// for. See docs/internals/design/node.md.
 //
 // # From a link to an action
 //

@@ -33,15 +33,15 @@ func OpenDiskWithin(fsys vfs.FS, path string, deadline time.Duration) (*Disk, er
 	return disk.OpenWithin(fsys, path, cmp.Or(deadline, disk.DefaultDeadline))
 }
 
-// Fingerprint is a fingerprint of a disk: digests of sampled blocks. It shows whether the disk was exchanged or changed
+// Fingerprint has digests of sampled blocks of a disk. It shows whether the disk was exchanged or changed
 // while it was closed.
 type Fingerprint = disk.Fingerprint
 
-// Comparison is the result of Evidence.Check.
+// Comparison is the result of Fingerprint.Check.
 type Comparison = disk.Comparison
 
-// OpenEvidence reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
-func OpenEvidence(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Fingerprint {
+// OpenFingerprint reads the samples of a disk that should be at a log position, with a dirty zone up to dirtyEnd.
+func OpenFingerprint(fsys vfs.FS, path string, at logfile.Position, dirtyEnd int64) *Fingerprint {
 	return disk.OpenFingerprint(fsys, path, at, dirtyEnd)
 }
 

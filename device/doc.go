@@ -7,8 +7,8 @@
 // the writes of its clients to its own log; a secondary replays the records of a
 // fetched log as they become durable. Both add them to an index of extents, which says
 // where in the logs the newest data is. Reads look there first and then on the disk.
-// Writeback writes the indexed data to the disk in device order. docs/internals/design/device.md in this
-// directory describes the parts, the states and the order of steps.
+// Writeback writes the indexed data to the disk in device order. docs/internals/design/device.md
+// describes the parts, the states and the order of steps.
 //
 // # Guarantees
 //

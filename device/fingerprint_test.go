@@ -28,7 +28,7 @@ func compareDisk(fsys vfs.FS, jour *memCheckpointer) (Comparison, error) {
 	}
 	defer disk.Close()
 	at, end := jour.get()
-	return OpenEvidence(fsys, fingerprintPath, at, end).Check(disk), nil
+	return OpenFingerprint(fsys, fingerprintPath, at, end).Check(disk), nil
 }
 
 // recognised checks that after a crash the disk matches its fingerprint, and that the fingerprint belongs to the
@@ -41,7 +41,7 @@ func recognised(s crashState) error {
 		return err
 	case c.Differ > 0:
 		return fmt.Errorf("%d of %d places of the disk differ from the evidence", c.Differ, c.Places)
-	case end == at.Offset && disk.Outdated(OpenEvidence(s.fs.KillState(), fingerprintPath, at, end)):
+	case end == at.Offset && disk.Outdated(OpenFingerprint(s.fs.KillState(), fingerprintPath, at, end)):
 		return fmt.Errorf("the evidence belongs to another position than that of the disk, %v", at)
 	}
 	return nil

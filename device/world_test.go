@@ -161,7 +161,7 @@ func (w *world) config() EngineConfig {
 		cfg.Positions = w.m.journal(w.jour)
 	}
 	cfg.Changes = OpenChangeTracker(w.files(), writtenPath, w.size, testRegion, logfile.Position{Log: at.Log, Offset: end}, nil)
-	cfg.Fingerprint = OpenEvidence(w.files(), fingerprintPath, at, end)
+	cfg.Fingerprint = OpenFingerprint(w.files(), fingerprintPath, at, end)
 	cfg.Empty = emptymap.Owner{FS: w.files(), Path: emptyPath}
 	if w.tune != nil {
 		w.tune(&cfg)

@@ -343,7 +343,7 @@ func TestRootGone(t *testing.T) {
 		_, merr := tr.Merge("p", []Entry{{Path: "ips/ip-p", Value: "10.0.0.2", Stamp: tr.Clock().Now()}})
 		for i, err := range []error{tr.Set(schema.UUID.Path, "v"), tr.Delete("ips/ip-h"), rerr, merr} {
 			if !errors.Is(err, errRootGone) {
-				t.Errorf("root %s, operation %d: %v, want ErrRootGone", what, i, err)
+				t.Errorf("root %s, operation %d: %v, want errRootGone", what, i, err)
 			}
 		}
 		if d := diff(before, memory(tr)); d != "" {

@@ -1,6 +1,6 @@
 // Package transport connects the nodes of a cluster: identities derived from the cluster secret, tree exchange, log
 // subscriptions, bulk reads for a resync (Server, Peer), and gossip (Gossip). It moves bytes and takes no decisions.
-// The formats are in docs/internals/WIRE-PROTOCOL.md, the reasons in docs/internals/design/transport.md beside this file.
+// The formats are in docs/internals/WIRE-PROTOCOL.md, the reasons in docs/internals/design/transport.md.
 //
 // # Guarantees
 //

@@ -1,6 +1,5 @@
 // Package controller lists the commands that marsd runs without being asked. Each is a Controller, which decides
-// in a pure function what is due, and carries that out with the operations of marsadm. Small controllers are in this
-// package, and the others in its subdirectories.
+// in a pure function what is due, and carries that out with the operations of marsadm.
 //
 // The list has two parts, because a program can run a cluster.Node without the settings for pools and cron. marsd and
 // the simulation run both parts.

@@ -43,7 +43,7 @@ type DataPort struct {
 	cfg DataPortConfig
 }
 
-// NewDataPort returns the Handler for the server of a node.
+// NewDataPort returns the DataPort for the server of a node.
 func NewDataPort(cfg DataPortConfig) *DataPort { return &DataPort{Set: cfg.Peers, cfg: cfg} }
 
 var (

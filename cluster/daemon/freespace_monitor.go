@@ -45,7 +45,7 @@ type SpaceMonitor struct {
 	due chan struct{} // see MeasureSoon
 }
 
-// NewSpaceMonitor returns a Monitor that has not measured yet.
+// NewSpaceMonitor returns a SpaceMonitor that has not measured yet.
 func NewSpaceMonitor(cfg SpaceMonitorConfig) *SpaceMonitor {
 	return &SpaceMonitor{cfg: cfg, due: make(chan struct{}, 1)}
 }

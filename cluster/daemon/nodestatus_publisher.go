@@ -60,7 +60,7 @@ type StatusPublisher struct {
 	answers  atomic.Uint64 // how many AnswerNudge has begun
 }
 
-// NewStatusPublisher returns a Publisher that has published nothing yet.
+// NewStatusPublisher returns a StatusPublisher that has published nothing yet.
 func NewStatusPublisher(cfg StatusPublisherConfig) *StatusPublisher {
 	return &StatusPublisher{cfg: cfg}
 }

@@ -35,7 +35,7 @@ type Decision struct {
 
 	Device  RoleDevice
 	Peers   Peers
-	Primary string // the designated member; see Designated
+	Primary string // the designated member; see designated
 	Relay   string // the neighbour from which logs are fetched; see chooseRelay
 	Forced  bool   // this node is designated, and may become primary with the logs that it has; see package failover
 	// Facts.TornAt, Damaged and DamagedAt, corrected by what the writer of the log has published.

@@ -1,7 +1,7 @@
 // Package sim holds the deterministic simulation of whole clusters: tests only, no code. The nodes run in one process
 // and one synctest bubble, on fake time: the real cluster, transport with TLS, logfile, device and symlinktree code and
 // the real marsadm, on crashfs disks and a faultnet network, with wrong clocks. The package is below cmd because marsadm
-// is. See docs/internals/design/simulation.md beside this file.
+// is. See docs/internals/design/simulation.md.
 //
 //	go test ./cluster/sim -run 'TestSim$' -sim.seeds=2000            // seeds with one round
 //	go test ./cluster/sim -run 'TestRounds$' -sim.seeds=500          // seeds with several rounds

@@ -22,7 +22,7 @@ var (
 		"the copy on {member} needs a resync, but marsd does not start one, because that could lose data",
 		"{member} gets no new data. If it only lacks space for its pre-resync snapshot, free some, and marsd tries "+
 			"again. The action starts the resync anyway",
-		"marsadm invalidate {res}", "{member}")
+		"marsadm invalidate {res}", "{member}", RepairedByInvalidate)
 	CondCopyOutdated = absenceConditions.add("copy-outdated", Critical, "",
 		"the copy on {member} needs a resync, because the logs that it lacks are deleted or damaged",
 		"{member} gets no new data until it has copied the changed blocks. "+
@@ -37,12 +37,12 @@ var (
 		"{member} has paused its resync, because its pre-resync snapshot cannot grow: {cause}",
 		"the resync continues when you free space on {member}; at its budget, enlarge the file system instead. "+
 			"The action continues it now, which can destroy the snapshots there, including the pre-resync snapshot",
-		"marsadm resume-sync {res}", "{member}")
+		"marsadm resume-sync {res}", "{member}", RepairedByInvalidate)
 	CondShorterBySync = absenceConditions.add("shorter-by-sync", Info, "",
 		"{member} has {log} of log to fetch, but a resync would copy only about {changed}",
 		"the action skips that log, which leaves a gap in the recovery window of {member}. "+
 			"Until the resync has finished, {member} can be promoted only with its pre-resync snapshot",
-		"marsadm invalidate {res} --skip-log", "{member}")
+		"marsadm invalidate {res} --skip-log", "{member}", RepairedByInvalidate)
 )
 
 // findAbsence reports the members for which no logs are kept, and those that would catch up faster by a resync.

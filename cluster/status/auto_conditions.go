@@ -50,11 +50,11 @@ var (
 	condUserMissing = autoFailoverConditions.add("user-missing", Info, "",
 		"the device was in use before the failover to {member}, and is unused now",
 		"a failover starts only an application that follows the primary role. Start any other one on {member}",
-		"", "")
+		"", "", PassingShortage)
 	CondSplitBrainRejoins = autoFailoverConditions.add("split-brain-rejoins", Warning, "",
 		"{member} has writes that were lost in an automatic failover",
 		"marsd saves them, and {member} rejoins {primary} without a command. Watch for the split brain to clear",
-		"marsadm view --watch {res}", "{member}")
+		"marsadm view --watch {res}", "{member}", InProgress)
 )
 
 // isAboutAutoFailover reports whether a condition is about automatic failover.

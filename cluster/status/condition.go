@@ -41,7 +41,7 @@ type Condition struct {
 	Action   string // a command
 	On       string // the host to type it on, or several: "b, c"
 
-	groups conditionGroup
+	groups Group
 }
 
 // Is reports whether c is one of these conditions.

@@ -60,7 +60,7 @@ var (
 	condGuest = replicationConditions.add("guest", Info, "",
 		"{host} is a guest: it has no disk for the resource", "{host} cannot be promoted",
 		"marsadm join-resource {res} {disks}", "{host}")
-	condOutsider = replicationConditions.add("outsider", Info, "", "{host} has no copy of the resource. Members: {members}", "",
+	CondOutsider = replicationConditions.add("outsider", Info, "", "{host} has no copy of the resource. Members: {members}", "",
 		"marsadm join-resource {res} {disks}", "{host}")
 	condUnconfirmed = replicationConditions.add("unconfirmed", Critical, "disk",
 		"the disk of {member} is not known to be a replica, because the machine was reinstalled or restored, "+
@@ -156,7 +156,7 @@ var (
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. "+
 			"The action continues with this disk instead, and loses the data that differ",
-		"marsadm primary --force {res}", "{host}", lastCopy)
+		"marsadm primary --force {res}", "{host}", lastCopy, RepairedByInvalidate)
 	CondDiskEdited = replicationConditions.add("disk-edited", Critical, "disk",
 		"the disk {disk} of {host} was changed while it was closed, and a scrub has found it different",
 		"marsd does not use the disk. The action overwrites it with the content of the primary, which discards the change",
@@ -170,7 +170,7 @@ var (
 	condNotAttached = replicationConditions.add("not-attached", Critical, "disk",
 		"marsd on {host} has not opened the disk {disk}{reason}",
 		"{host} replicates nothing. Look in the journal for an error about this disk",
-		"journalctl -u marsd -n 20", "{host}")
+		"journalctl -u marsd -n 20", "{host}", RepairedByInvalidate)
 
 	// Histories
 	CondSplitBrain = replicationConditions.add("split-brain", Critical, "", "split brain: {reason}. {sides}",
@@ -191,7 +191,7 @@ var (
 		"{lose} has {loses} that {keep} lacks, and has been unreachable for {age}",
 		"continue with {keep}, and watch for {lose} to return. "+
 			"MARS then reports a split brain, and you decide whose data to keep",
-		"marsadm view --watch {res}", "{keep}", effectOfSilence)
+		"marsadm view --watch {res}", "{keep}", effectOfSilence, RepairedByInvalidate)
 	CondCreatedTwice = replicationConditions.add("created-twice", Critical, "",
 		"split brain: {keep} and {lose} have both created the resource, each from its own disk",
 		"nothing is replicated between the sides. The action keeps the disk of {keep} and overwrites all {size} of "+
@@ -201,12 +201,12 @@ var (
 	condHistoryUnknown = replicationConditions.add("history-unknown", Warning, "",
 		"the histories of the members cannot be compared: {reason}",
 		"a split brain would go unnoticed. Members publish their histories again when they are connected",
-		"marsadm wait-cluster", "{host}")
+		"marsadm wait-cluster", "{host}", RepairedByInvalidate)
 	CondBeforeGap = replicationConditions.add("before-gap", Critical, "disk",
 		"{behind} needs a resync: its copy ends at {position}, and later writes of {writer} are in no log (after "+
 			"emergency mode, a discarded log end or a change of disks)",
 		"{behind} gets no new data, but its copy is consistent. The action starts the resync, if auto-resync does not",
-		"marsadm invalidate {res}", "{behind}")
+		"marsadm invalidate {res}", "{behind}", RepairedByInvalidate)
 	CondEmergency = replicationConditions.add("emergency", Critical, "disk", "{writer} is in emergency mode: {reason}",
 		"{writer} logs nothing, and the other members get no new data{use}. "+
 			"When emergency mode has ended, they resync automatically. If auto-resync is off, resync each of them: marsadm invalidate {res}",
@@ -225,7 +225,7 @@ var (
 		"the resource is down, and no other member has a usable copy. "+
 			"The action continues with the unchanged disk of {host}, and discards the writes of the refused log and of "+
 			"later ones",
-		forcedFailover, "{host}", lastCopy)
+		forcedFailover, "{host}", lastCopy, RepairedByInvalidate)
 	CondLogMissing = replicationConditions.add("log-missing", Critical, "disk",
 		"{host} lacks the log that replay needs next, at {position}",
 		"{host} gets no new data unless a member still has this log. "+
@@ -239,7 +239,7 @@ var (
 	condLogDamagedElsewhere = replicationConditions.add("log-damaged-elsewhere", Critical, "",
 		"the log of {host} is damaged at {position}. {best} has every write that {host} had reported to the cluster",
 		"the resource is down. The action promotes {best}. Afterwards run on {host}: marsadm invalidate {res}",
-		forcedFailover, "{best}")
+		forcedFailover, "{best}", RepairedByInvalidate)
 	CondLogDamaged = replicationConditions.add("log-damaged", Critical, "",
 		"the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"{host} gets no new data from the primary {primary}. The action resyncs its disk",
@@ -264,11 +264,11 @@ var (
 	condReplayDamagedSource = replicationConditions.add("replay-damaged-source", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}, and {primary} still writes it",
 		"{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}",
-		"marsadm log-rotate {res}", "{primary}")
+		"marsadm log-rotate {res}", "{primary}", RepairedByInvalidate)
 	CondReplayDamaged = replicationConditions.add("replay-damaged", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}",
 		"{host} gets no new data. The action resyncs its disk from the primary {primary}",
-		"marsadm invalidate {res}", "{host}")
+		"marsadm invalidate {res}", "{host}", RepairedByInvalidate)
 
 	// Replication
 	CondSecretDiffers = replicationConditions.add("secret-differs", Warning, "",
@@ -300,11 +300,11 @@ var (
 	CondSyncRunning = replicationConditions.add("sync-running", Warning, "disk",
 		"{host} is syncing its disk, {left} left{remaining}",
 		"{host} cannot be promoted until it has finished. Watch that the remaining amount shrinks",
-		"marsadm view --watch {res}", "{host}")
+		"marsadm view --watch {res}", "{host}", InProgress)
 	CondSyncStarting = replicationConditions.add("sync-starting", Warning, "disk",
 		"{host} is about to sync its disk, {left} left",
 		"{host} cannot be promoted until it has finished. Watch for the state Syncing",
-		"marsadm view --watch {res}", "{host}")
+		"marsadm view --watch {res}", "{host}", InProgress)
 	CondSyncQueued = replicationConditions.add("sync-queued", Warning, "disk",
 		"{host} waits for its turn to sync its disk, {left} left",
 		"{host} cannot be promoted until it has finished. Watch for the state Syncing. "+
@@ -350,23 +350,23 @@ var (
 		"journalctl -u marsd -n 20", "{host}")
 	condReplayRunning = replicationConditions.add("replay-running", Info, "", "{host} replays {left} of log{remaining}",
 		"this is normal. Watch that the disk keeps up with the fetched log",
-		"marsadm view --watch {res}", "{host}")
+		"marsadm view --watch {res}", "{host}", InProgress)
 	CondNotConsistent = replicationConditions.add("not-consistent", Critical, "disk",
 		"the disk of {host} is not consistent yet: replay has to catch up with the writes that arrived while it was "+
 			"syncing",
 		"{host} cannot be promoted until then. Watch for the state InConsistent to end",
-		"marsadm view --watch {res}", "{host}")
+		"marsadm view --watch {res}", "{host}", InProgress)
 	CondBehind = replicationConditions.add("behind", Warning, "", "{host} is {age} behind the primary",
 		"a forced failover to {host} would lose the writes of that period. Watch whether the backlog shrinks",
-		"marsadm view --watch {res}", "{host}", aboutLag)
+		"marsadm view --watch {res}", "{host}", aboutLag, PassingLag)
 	CondNotReplayed = replicationConditions.add("not-replayed", Warning, "",
 		"the disk of {host} is {age} behind the primary. Its log is {log}",
 		"a failover to {host} has to replay the log first. Watch whether the backlog shrinks",
-		"marsadm view --watch {res}", "{host}", aboutLag)
+		"marsadm view --watch {res}", "{host}", aboutLag, PassingLag)
 	CondBacklog = replicationConditions.add("backlog", Warning, "",
 		"{host} has a backlog of {left} of log that it has not replayed",
 		"a failover to {host} has to replay it first. Watch whether the backlog shrinks",
-		"marsadm view --watch {res}", "{host}", aboutLag)
+		"marsadm view --watch {res}", "{host}", aboutLag, PassingLag)
 
 	// Device
 	condDeviceFailed = replicationConditions.add("device-failed", Critical, "", "the device {device} on {host} failed: {error}",
@@ -409,7 +409,7 @@ var (
 		"{member} runs, but cannot write its tree: {cause}",
 		"the reported state of {member} is out of date. "+
 			"It can neither hand over nor be promoted, and writes to its devices can stall. {repair}",
-		"{command}", "{member}")
+		"{command}", "{member}", RepairedByInvalidate)
 	CondReplicaStopped = replicationConditions.add("replica-stopped", Warning, "", "marsd on {member} is stopped",
 		"its replica gets no new data"+logsKept, "systemctl start marsd", "{member}", lostContact, expectedInDrain)
 	CondReplicaUnheard = replicationConditions.add("replica-unheard", Warning, "",
@@ -426,12 +426,12 @@ var (
 		"the replica on {member} is {age} behind the primary",
 		"a forced failover to {member} would lose the writes of that period. "+
 			"The action shows whether fetching or replay holds it up",
-		"marsadm why {res}", "{member}")
+		"marsadm why {res}", "{member}", PassingLag)
 	CondReplicaNotReplayed = replicationConditions.add("replica-not-replayed", Warning, "",
 		"the disk of {member} is {age} behind the primary. Its log is {log}",
 		"a failover to {member} has to replay the log first. Logs are kept for it. "+
 			"The action shows what holds up replay",
-		"marsadm why {res}", "{member}")
+		"marsadm why {res}", "{member}", PassingLag)
 
 	// Sync modes
 	CondFlushWaits = replicationConditions.add("flush-waits", Critical, "",

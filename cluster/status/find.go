@@ -22,7 +22,7 @@ func (c *Context) Findings(r *Report) []Finding { return newFinder(c, r).finding
 func (x *finder) findings() []Finding {
 	x.find()
 	reviseFailoverAdvice(x, x.r.AutoFailover)
-	return x.excuseDrained(x.Findings)
+	return x.excuseDrained(slices.Clone(x.Findings))
 }
 
 func (x *finder) find() {
@@ -134,7 +134,7 @@ func (x *finder) membership() bool {
 		if findPlacement(x) {
 			break
 		}
-		x.Add(condOutsider, "", "members", wording.List(r.Members), "disks", x.joinWords(r.Host))
+		x.Add(CondOutsider, "", "members", wording.List(r.Members), "disks", x.joinWords(r.Host))
 	default:
 		return false
 	}

@@ -82,7 +82,7 @@ func differOnlyInNode(a, b Problem) bool {
 func foldOutage(parts []Problem) FoldedProblem {
 	node := parts[0].SilentNode
 	whole := Problem{Level: parts[0].Level, Host: node, SilentNode: node, Text: "the node " + node + " is unreachable"}
-	if i := slices.IndexFunc(parts, func(p Problem) bool { return lostContact.has(p.Condition) }); i >= 0 {
+	if i := slices.IndexFunc(parts, func(p Problem) bool { return lostContact.Has(p.Condition) }); i >= 0 {
 		whole.Command, whole.On = parts[i].Command, parts[i].On
 	}
 	for i, p := range parts {

@@ -25,7 +25,7 @@ func (x incidentFinder) down() *Incident {
 		switch {
 		case x.lacksOnly(p, nodes):
 			return true
-		case slices.Contains(nodes, p.SilentNode) && !blocksApplication.has(p.Condition):
+		case slices.Contains(nodes, p.SilentNode) && !blocksApplication.Has(p.Condition):
 			return true
 		case p.Condition == CondNoLivingCopy.Name:
 			return p.within(roles.stranded)

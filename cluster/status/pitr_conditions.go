@@ -74,5 +74,5 @@ var (
 		"a rollback was interrupted on {member}, and marsd cannot undo it: {cause}",
 		"the disk may be a mixture of two points in time, so {member} exports no device as a primary. "+
 			"Roll back again, or accept the content with marsadm rewind {res} --keep-content --force",
-		"marsadm rewind {res} --to TIME", "{primary}")
+		"marsadm rewind {res} --to TIME", "{primary}", InProgress)
 )

@@ -120,8 +120,8 @@ func agoText(seconds float64) string {
 	}
 }
 
-// drills returns the last failover test of each member that had one, the newest first.
-func drills(c *Context, members []string) []RehearsalReport {
+// rehearsals returns the last failover test of each member that had one, the newest first.
+func rehearsals(c *Context, members []string) []RehearsalReport {
 	list := []RehearsalReport{}
 	for _, host := range members {
 		link := schema.Rehearsed.Of(c.Resource(), host)

@@ -39,11 +39,11 @@ var (
 		"it gets a new replica only from a command that names it, until: marsadm evacuate {host} --lift", "", "")
 	CondCopiesMissing = poolConditions.add("copies-missing", Warning, "", "only {count} of {wanted} copies are healthy{states}",
 		"one more failure can lose the data. {hint}",
-		"{command}", "{on}", aboutCopies, tooFewMembers)
+		"{command}", "{on}", aboutCopies, tooFewMembers, PassingShortage)
 	CondCopiesNotSpread = poolConditions.add("copies-not-spread", Warning, "",
 		"the healthy copies are not spread over {wanted} different values of {label}{states}",
 		"one failure can hit several copies. {hint}",
-		"{command}", "{on}", aboutCopies)
+		"{command}", "{on}", aboutCopies, PassingShortage)
 	CondCopiesSurplus = poolConditions.add("copies-surplus", Warning, "", "there are {count} healthy copies instead of {wanted}",
 		"the surplus takes space and bandwidth. marsd removes no replica by itself",
 		"{command}", "{on}", aboutCopies)
@@ -69,7 +69,7 @@ var (
 	condRestoreIncomplete = poolConditions.add("restore-incomplete", Warning, "",
 		"the resource is an incomplete restore from {source}",
 		"it has no device. The action continues the restore; marsadm delete-resource {res} cancels it",
-		"{command}", "{member}")
+		"{command}", "{member}", PassingShortage)
 	CondMoveUnfinished = poolConditions.add("move-unfinished", Warning, "",
 		"the move from {from} to {to} has not finished", "both nodes keep a replica{hint}",
 		"marsadm move {res} {nodes}", "{host}")
@@ -77,5 +77,5 @@ var (
 		"the {what} from {from} to {to} has not finished removing the replica on {leaver}",
 		"that replica may be detached. The action completes the removal; marsadm move {res} {keeper} {leaver} keeps "+
 			"a replica there instead",
-		"marsadm move {res} {leaver} {keeper}", "{host}")
+		"marsadm move {res} {leaver} {keeper}", "{host}", PassingShortage)
 )

@@ -231,7 +231,7 @@ func (c *Context) Report(host string) *Report {
 	r.Drills = c.drills(r.Members)
 	r.HealthCheck = c.healthCheck(r.Members)
 	r.KeptStates = preResyncSnapshots(c, r.Members)
-	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), drills(c, r.Members)
+	r.Snapshots, r.Rehearsals = c.Snapshots(r.Members...), rehearsals(c, r.Members)
 	r.Timelines, r.Archives = c.Timelines(r.Members...), c.Archives(r.Members...)
 	r.Messages = c.reportMessages(message.Of(c.Resource(), host))
 	r.Broken = brokenLinks(c.AsWritten(), schema.ResourceDir.Of(c.Resource()).Path, schema.ResourceDefaultsDir.Of(c.Resource()).Path,

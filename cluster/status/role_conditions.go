@@ -50,7 +50,7 @@ var (
 	CondKeptStateRestoring = roleConditions.add("kept-state-restoring", Warning, "",
 		"{member} has cancelled its resync, and is restoring its pre-resync snapshot from {age} ago",
 		"afterwards {member} is consistent, and marsadm failover --force {res} promotes it",
-		"marsadm wait-resource {res} is-consistent", "{member}")
+		"marsadm wait-resource {res} is-consistent", "{member}", InProgress)
 	CondKeptStateFailed = roleConditions.add("kept-state-failed", Warning, "",
 		"{member} has failed to restore its pre-resync snapshot from {age} ago: {cause}",
 		"marsadm failover --force {res} on {member} tries again. "+
@@ -73,5 +73,5 @@ var (
 		"{host} still refuses processes that may have seen writes that are gone: {clients}",
 		"they get I/O errors instead of older data until you restart them. marsadm admit-clients admits only addresses. "+
 			"Restart them, and watch for this warning to clear",
-		"marsadm view --watch {res}", "{host}")
+		"marsadm view --watch {res}", "{host}", RepairedByInvalidate)
 )

@@ -30,7 +30,7 @@ var (
 	condVolumeCopyWaiting = volumeConditions.add("volume-copy-waiting", Warning, "",
 		"the copy of {volumes} to {host} waits, {left} left{reason}",
 		"{host} can be promoted only without {volumes}{hint}",
-		"{command}", "{at}")
+		"{command}", "{at}", InProgress)
 	CondVolumesDiffer = volumeConditions.add("volumes-differ", Critical, "",
 		"the volumes on {member} do not match those of the resource, for example after changes on both sides of a "+
 			"split brain",
@@ -48,5 +48,5 @@ var (
 	condSizeMissing = volumeConditions.add("size-missing", Critical, "",
 		"the symlink that stores the size of the resource is missing",
 		"no member can open its disk after a restart of marsd",
-		"{command}", "{at}")
+		"{command}", "{at}", RepairedByInvalidate)
 )

@@ -1,7 +1,7 @@
 // Package kernel gives a resource a block device: with the NBD or the ublk driver of Linux (Kernel, Device), or with
 // nbdfuse and a loop device where there is no such driver (Fuse, FuseDevice). It knows the kernel and its devices, but
 // no logs and no cluster, and the NBD server only as a function that serves sockets (Spec.Serve). The timeouts below
-// apply only to NBD. docs/internals/design/kernel.md in this directory has the states, and the facts about the kernel that they depend on.
+// apply only to NBD. docs/internals/design/kernel.md has the states, and the facts about the kernel that they depend on.
 //
 // # Guarantees
 //

@@ -55,7 +55,7 @@ type Session struct {
 	Watch func() error
 	// Measure finds the work that a wait depends on, for its progress; nil: CatchUp of Host.
 	Measure Measure
-	// Prompt asks a question, and reports whether the answer is yes. It is set only for a person (package linux). A
+	// Prompt asks a question, and reports whether the answer is yes. It is set only for a person (linux.TypedByPerson). A
 	// script or a program gets a refusal instead; see RequireConsent.
 	Prompt func(question string) bool
 	// Script is set if a script runs marsadm, and not for other programs like the CSI driver.

@@ -261,5 +261,9 @@ func ExportDesired(s *control.Session) ([]byte, error) {
 		s.Warn("the file lacks the retention or archive that single members have of: %s",
 			strings.Join(lists.Map(local, func(r desired.Resource) string { return string(r.Name) }), ", "))
 	}
-	return desired.Format(st), nil
+	file := desired.Format(st)
+	if err := s.Tree.Err(); err != nil { // a link that could not be read would be missing
+		return nil, err
+	}
+	return file, nil
 }

@@ -115,7 +115,7 @@ func compareSamples(s *control.Session, t *symlinktree.Snapshot, a rules.Disk) (
 	}
 	file := filepath.Join(s.Tree.Root(), schema.SamplesFile.Of(s.Res, s.Host).Path)
 	pos := at.Start()
-	samples := device.OpenEvidence(s.Env.FS, file, pos, at.End())
+	samples := device.OpenFingerprint(s.Env.FS, file, pos, at.End())
 	layout := diskstate.Layout(t, s.Res, s.Host)
 	path := a.Path
 	if a.Volume != volume.First {

@@ -53,13 +53,6 @@ func PlanRestoreSwitches(t symlinktree.Reader, r symlinktree.Resource, host stri
 	return back
 }
 
-// repairedByInvalidate has the conditions whose action is invalidate.
-var repairedByInvalidate = []string{
-	status.CondBeforeGap.Name, status.CondCopyOutdated.Name, status.CondCopySyncRefused.Name, status.CondCreatedTwice.Name, status.CondDiskEdited.Name, status.CondDiskExchanged.Name, status.CondKeptStateFailed.Name,
-	status.CondLogDamaged.Name, status.CondLogMissing.Name, status.CondLogRefused.Name, status.CondReplayDamaged.Name, status.CondReplicaBeforeGap.Name, status.CondShorterBySync.Name, status.CondSplitBrain.Name,
-	status.CondVolumesDiffer.Name,
-}
-
 // IsHealthySecondary reports whether the host is a secondary without a known fault that invalidate would repair.
 func IsHealthySecondary(c *status.Context) bool {
 	r, primary := c.Report(c.Host), c.Designated()
@@ -67,7 +60,7 @@ func IsHealthySecondary(c *status.Context) bool {
 		return slices.Contains(side, c.Host) && slices.Contains(side, primary)
 	})
 	advised := slices.ContainsFunc(c.Findings(r), func(f status.Finding) bool {
-		return slices.Contains(strings.Split(f.On, ", "), c.Host) && slices.Contains(repairedByInvalidate, f.Name)
+		return slices.Contains(strings.Split(f.On, ", "), c.Host) && status.RepairedByInvalidate.Has(f.Name)
 	})
 	return primary != c.Host && status.Unsynced(c.Tree, c.Resource(), c.Host) == nil && !losesSplit && !advised
 }

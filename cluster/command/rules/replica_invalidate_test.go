@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -9,14 +8,9 @@ import (
 )
 
 func TestRepairedByInvalidate(t *testing.T) {
-	var want []string
 	for _, c := range status.Conditions {
-		if strings.Contains(c.Action, "marsadm invalidate") {
-			want = append(want, c.Name)
+		if advised := strings.Contains(c.Action, "marsadm invalidate"); advised != status.RepairedByInvalidate.Has(c.Name) {
+			t.Errorf("%s advises invalidate: %v, but its groups say otherwise", c.Name, advised)
 		}
-	}
-	slices.Sort(want)
-	if !slices.Equal(repairedByInvalidate, want) {
-		t.Errorf("repairedByInvalidate is %q, want %q", repairedByInvalidate, want)
 	}
 }

@@ -67,7 +67,7 @@ func (d *Checker) Check(
 	s *symlinktree.Snapshot, in plan.MemberState, disk *device.Disk,
 ) (e *device.Fingerprint, other *plan.OtherDisk, adopted bool, err error) {
 	at := in.DiskPosition()
-	e = device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), at, in.Pos.End())
+	e = device.OpenFingerprint(d.FS, d.Path(schema.SamplesFile), at, in.Pos.End())
 	if other, err := d.checkEdit(s, in); err != nil {
 		return nil, other, false, err
 	}
@@ -125,7 +125,7 @@ func (d *Checker) CheckClosed(in *plan.MemberState) error {
 			return errors.Join(err, disk.Close())
 		}
 	}
-	c := device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
+	c := device.OpenFingerprint(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
 	if err := disk.Close(); err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (d *Checker) FinishAdoption() error {
 	if !d.adopted.Load() {
 		return nil
 	}
-	if err := device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), logfile.Position{}, 0).Discard(); err != nil {
+	if err := device.OpenFingerprint(d.FS, d.Path(schema.SamplesFile), logfile.Position{}, 0).Discard(); err != nil {
 		return err
 	}
 	d.adopted.Store(false)
@@ -216,6 +216,6 @@ func (d *Checker) ChangedBeforeSync(in plan.MemberState, disk *device.Disk, wind
 	if !known {
 		return false
 	}
-	return device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), logfile.Position{Log: at.Log, Offset: at.Min},
+	return device.OpenFingerprint(d.FS, d.Path(schema.SamplesFile), logfile.Position{Log: at.Log, Offset: at.Min},
 		at.End).Check(disk).Differ > 0
 }

@@ -31,7 +31,7 @@ func (d *Checker) OpenWithoutEngine(s *symlinktree.Snapshot, in plan.MemberState
 	case err != nil:
 	case disk.Size() < l.Size():
 		err = fmt.Errorf("%s has %d of %d bytes", in.Disk, disk.Size(), l.Size())
-	case !replaced && device.OpenEvidence(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk).Differ > 0:
+	case !replaced && device.OpenFingerprint(d.FS, d.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk).Differ > 0:
 		err = fmt.Errorf("%s: %w", in.Disk, ErrOtherDisk)
 	default:
 		err = d.TrackBadBlocks(disk)

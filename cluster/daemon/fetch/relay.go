@@ -26,7 +26,7 @@ type RelayPart struct {
 	trial time.Time    // when the last one began
 }
 
-// NewRelayPart returns the Part of a resource.
+// NewRelayPart returns the RelayPart of a resource.
 func NewRelayPart(r *replica.Replica, scan time.Duration) *RelayPart {
 	return &RelayPart{r: r, scan: scan}
 }

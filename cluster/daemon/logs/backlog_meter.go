@@ -44,7 +44,7 @@ type BacklogMeter struct {
 	grows     bool // Config.Space counts a growth
 }
 
-// NewBacklogMeter returns the Meter of a resource.
+// NewBacklogMeter returns the BacklogMeter of a resource.
 func NewBacklogMeter(r *replica.Replica, cfg BacklogConfig) *BacklogMeter {
 	return &BacklogMeter{r: r, cfg: cfg, replayLag: longWindow/2 + 2*cfg.WritebackAge, published: true}
 }

@@ -32,7 +32,7 @@ type Versions struct {
 	progress, fetched versionPace
 }
 
-// NewVersions returns the Publisher of a resource. It publishes a growing length at most once in interval.
+// NewVersions returns the Versions of a resource. It publishes a growing length at most once in interval.
 func NewVersions(r *replica.Replica, fetcher *fetch.Fetcher, interval time.Duration) *Versions {
 	return &Versions{Replica: r, fetch: fetcher, interval: interval}
 }

@@ -31,7 +31,7 @@ func (vs *Versions) OpenTracker(s *symlinktree.Snapshot, chain *logfile.Chain, e
 // can publish it. For the log of another node, ensureLineage reads the tree, and ignores a link that describes another
 // log of the same name. For a log of this node, the record decides, because a crash can come between the record and the
 // link, and a discarded log can have left its link behind. If the link is missing or differs, ensureLineage publishes
-// two links: first the final version link of the log before, and then the lineage link, which quotes that one.
+// it. Unless the log follows a gap, the final version link of the log before comes first, because the link quotes that.
 func (vs *Versions) ensureLineage(log logfile.Name) (link lineage.Link, ok bool, err error) {
 	link, ok = vs.History().Lineage(log)
 	if log.Host != vs.Node {

@@ -300,14 +300,6 @@ func TestMessageIsBoundedText(t *testing.T) {
 	}
 }
 
-func TestSpecialConditionsExist(t *testing.T) {
-	for _, name := range slices.Concat(progressConditions, shortageConditions, lagConditions) {
-		if !slices.ContainsFunc(status.Conditions, func(c status.Condition) bool { return c.Name == name }) {
-			t.Errorf("there is no condition %s", name)
-		}
-	}
-}
-
 func TestClipKeepsWordsWhole(t *testing.T) {
 	if got, want := clip("a was unreachable. No loss is known, except for new writes", 45), "a was unreachable. ..."; got != want {
 		t.Errorf("%q, want %q", got, want)

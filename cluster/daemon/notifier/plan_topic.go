@@ -12,17 +12,6 @@ import (
 	"mars/internal/format/wording"
 )
 
-// Conditions that need special treatment. Each other warning and each other critical condition is announced.
-var (
-	// work that marsd completes by itself; other conditions tell when it stalls
-	progressConditions = []string{status.CondSyncRunning.Name, status.CondSyncStarting.Name, status.CondSyncQueued.Name, status.CondNotConsistent.Name, status.CondVolumeCopying.Name,
-		status.CondRewindRunning.Name, status.CondKeptStateRestoring.Name, status.CondSplitBrainRejoins.Name}
-	// expected while a copy of the resource is syncing or switched off for maintenance
-	shortageConditions = []string{status.CondCopiesMissing.Name, status.CondCopiesNotSpread.Name, status.CondCopiesSurplus.Name, status.CondNoStandby.Name, status.CondMoveUnfinished.Name}
-	// expected while a node catches up after its return, and during a burst of writes
-	lagConditions = []string{status.CondBehind.Name, status.CondNotReplayed.Name, status.CondBacklog.Name, status.CondReplicaBehind.Name, status.CondReplicaNotReplayed.Name}
-)
-
 // topic is what one message begins and another ends: the outage of a node, or a condition of a host.
 type topic struct {
 	host      string
@@ -135,13 +124,13 @@ func (s *situation) addProblem(p status.FoldedProblem) {
 	}
 	t := s.add(key, p.Host, describe(p))
 	t.resources += len(p.Resources)
-	t.slow = slices.Contains(lagConditions, p.Condition) || slices.Contains(shortageConditions, p.Condition)
+	t.slow = status.PassingLag.Has(p.Condition) || status.PassingShortage.Has(p.Condition)
 	t.destination = destination
 }
 
 func (s *situation) isExpected(p status.Problem) bool {
-	if !slices.Contains(shortageConditions, p.Condition) {
-		return slices.Contains(progressConditions, p.Condition)
+	if !status.PassingShortage.Has(p.Condition) {
+		return status.InProgress.Has(p.Condition)
 	}
 	return !slices.ContainsFunc(p.Resources, func(res string) bool { return !slices.Contains(s.excused, res) })
 }

@@ -78,8 +78,8 @@ func (v *voter) nodeOf(id uint64) string {
 	return v.table.Nodes[id]
 }
 
-func (a *Store) wasFounded() bool {
-	return slices.ContainsFunc(a.voters().Nodes, func(node string) bool { return failover.VoterOf(a.cfg.Tree, node).Founded })
+func (s *Store) wasFounded() bool {
+	return slices.ContainsFunc(s.voters().Nodes, func(node string) bool { return failover.VoterOf(s.cfg.Tree, node).Founded })
 }
 
 // found begins the group on the first founder, when all founders have shown empty stores.

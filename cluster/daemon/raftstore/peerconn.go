@@ -44,40 +44,40 @@ func offer[T any](queue chan<- T, v T) {
 	}
 }
 
-func (a *Store) deliver(d delivery) {
-	if a.greeting.Load() != nil {
-		offer(a.inbox, d)
+func (s *Store) deliver(d delivery) {
+	if s.greeting.Load() != nil {
+		offer(s.inbox, d)
 	}
 }
 
 // queueTo returns the queue of the connection to another node, and opens that connection if necessary.
-func (a *Store) queueTo(node string) chan<- frame {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if node == "" || node == a.cfg.Node || a.ctx.Err() != nil {
+func (s *Store) queueTo(node string) chan<- frame {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if node == "" || node == s.cfg.Node || s.ctx.Err() != nil {
 		return nil
 	}
-	l := a.conns[node]
+	l := s.conns[node]
 	if l == nil || l.ctx.Err() != nil {
-		ctx, cancel := context.WithCancel(a.ctx)
+		ctx, cancel := context.WithCancel(s.ctx)
 		l = &peerConn{make(chan frame, queueLength), make(chan struct{}, 1), time.AfterFunc(connLifetime, cancel), ctx}
-		a.conns[node] = l
-		a.dialers.Go(func() { a.dial(node, l) })
+		s.conns[node] = l
+		s.dialers.Go(func() { s.dial(node, l) })
 	}
 	l.unused.Reset(connLifetime)
 	return l.queue
 }
 
-func (a *Store) dial(node string, l *peerConn) {
+func (s *Store) dial(node string, l *peerConn) {
 	defer l.unused.Stop()
 	redial := wait.Backoff{Min: minRedial, Max: keepAlive}
 	for l.ctx.Err() == nil {
 		ctx, cancel := context.WithCancel(l.ctx)
 		next := time.After(redial.Next())
 		limit := time.AfterFunc(silence, cancel)
-		_ = a.cfg.Connect(ctx, node, silence, func(conn io.ReadWriteCloser) error { // the exchange of links reports a failed peer
+		_ = s.cfg.Connect(ctx, node, silence, func(conn io.ReadWriteCloser) error { // the exchange of links reports a failed peer
 			limit.Stop()
-			a.exchange(node, conn, l.queue, true)
+			s.exchange(node, conn, l.queue, true)
 			return nil
 		})
 		limit.Stop()
@@ -94,22 +94,22 @@ func (a *Store) dial(node string, l *peerConn) {
 }
 
 // Serve answers a connection of a full member until that or Run ends.
-func (a *Store) Serve(peer string, conn io.ReadWriteCloser) {
-	a.exchange(peer, conn, make(chan frame, queueLength), false)
+func (s *Store) Serve(peer string, conn io.ReadWriteCloser) {
+	s.exchange(peer, conn, make(chan frame, queueLength), false)
 }
 
 // exchange sends the queue and receives frames until the connection fails.
-func (a *Store) exchange(peer string, conn io.ReadWriteCloser, queue chan frame, dialed bool) {
+func (s *Store) exchange(peer string, conn io.ReadWriteCloser, queue chan frame, dialed bool) {
 	var writer sync.WaitGroup
 	defer writer.Wait()
-	ctx, cancel := context.WithCancel(a.ctx)
+	ctx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	limit := time.AfterFunc(silence, cancel)
 	defer limit.Stop()
 	write := func() {
 		defer cancel()
-		a.write(ctx, conn, queue)
+		s.write(ctx, conn, queue)
 	}
 	if dialed {
 		writer.Go(write)
@@ -117,33 +117,33 @@ func (a *Store) exchange(peer string, conn io.ReadWriteCloser, queue chan frame,
 	r := bufio.NewReader(watchedReader{conn, limit})
 	for first := true; ; first = false {
 		f, _, err := readFrame(r)
-		if err != nil || f.Group != a.cfg.Group {
+		if err != nil || f.Group != s.cfg.Group {
 			return
 		}
-		a.timing.take(peer, f, first)
+		s.timing.take(peer, f, first)
 		if first && !dialed {
 			writer.Go(write)
-			a.redial(peer)
+			s.redial(peer)
 		}
 		if f.Answer != nil {
-			offer(a.answers, f)
+			offer(s.answers, f)
 		}
 		if f.ID != 0 || f.Call != nil {
-			a.deliver(delivery{f, peer, queue})
+			s.deliver(delivery{f, peer, queue})
 		}
 	}
 }
 
-func (a *Store) redial(node string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if l := a.conns[node]; l != nil {
+func (s *Store) redial(node string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if l := s.conns[node]; l != nil {
 		wait.TrySend(l.redial)
 	}
 }
 
 // write sends the queue. It sends only the greeting at first, and when it has been idle.
-func (a *Store) write(ctx context.Context, conn io.Writer, queue <-chan frame) {
+func (s *Store) write(ctx context.Context, conn io.Writer, queue <-chan frame) {
 	idle := time.NewTimer(0)
 	defer idle.Stop()
 	for {
@@ -154,9 +154,9 @@ func (a *Store) write(ctx context.Context, conn io.Writer, queue <-chan frame) {
 		case <-ctx.Done():
 			return
 		}
-		f.Group = a.cfg.Group
-		f.news = a.timing.own()
-		if g := a.greeting.Load(); g != nil {
+		f.Group = s.cfg.Group
+		f.news = s.timing.own()
+		if g := s.greeting.Load(); g != nil {
 			f.greeting = *g
 		}
 		if _, err := conn.Write(f.encode()); err != nil {

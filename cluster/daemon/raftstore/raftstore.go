@@ -77,74 +77,74 @@ type Store struct {
 
 // New returns the Store for one start of marsd. It does no I/O.
 func New(cfg Config) *Store {
-	a := &Store{cfg: cfg, turn: make(chan struct{}, 1), last: call{Node: cfg.Node, Start: newID()},
+	s := &Store{cfg: cfg, turn: make(chan struct{}, 1), last: call{Node: cfg.Node, Start: newID()},
 		answers: make(chan frame, queueLength), inbox: make(chan delivery, queueLength), changed: make(chan struct{}, 1),
 		conns: map[string]*peerConn{}, timing: timing{peers: map[string]peerTiming{}}}
-	a.ctx, a.cancel = context.WithCancel(context.Background())
-	return a
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
 }
 
 // newID returns a random number that Raft has not reserved.
 func newID() uint64 { return 1 + rand.Uint64N(1<<62) }
 
 // Run votes while the node is a voter, until ctx ends. For a group without nodes it only removes what earlier groups have left.
-func (a *Store) Run(ctx context.Context) {
-	if len(a.voters().Nodes) == 0 {
-		a.show(failover.VoterState{})
+func (s *Store) Run(ctx context.Context) {
+	if len(s.voters().Nodes) == 0 {
+		s.show(failover.VoterState{})
 	}
 	done := make(chan struct{})
 	go func() { // only these two use the disk
 		defer close(done)
 		var wg sync.WaitGroup
-		wg.Go(a.publish)
-		a.vote()
+		wg.Go(s.publish)
+		s.vote()
 		wg.Wait()
 	}()
-	for ; ctx.Err() == nil && len(a.voters().Nodes) > 0; _ = wait.Sleep(ctx, untilBeat()) {
-		for _, node := range a.voters().Nodes {
-			a.queueTo(node)
+	for ; ctx.Err() == nil && len(s.voters().Nodes) > 0; _ = wait.Sleep(ctx, untilBeat()) {
+		for _, node := range s.voters().Nodes {
+			s.queueTo(node)
 		}
-		wait.TrySend(a.changed) // repeats a write that has failed
+		wait.TrySend(s.changed) // repeats a write that has failed
 	}
 	<-ctx.Done()
-	a.mu.Lock()
-	a.cancel()
-	a.mu.Unlock()
-	a.dialers.Wait()
+	s.mu.Lock()
+	s.cancel()
+	s.mu.Unlock()
+	s.dialers.Wait()
 	wait.AtMost(stopTimeout, done)
 }
 
 // voters returns the last value that the link voters has had for this group.
-func (a *Store) voters() schema.VoterGroup {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if g := schema.Voters.Get(a.cfg.Tree); g.ID == a.cfg.Group {
-		a.group = g
+func (s *Store) voters() schema.VoterGroup {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if g := schema.Voters.Get(s.cfg.Tree); g.ID == s.cfg.Group {
+		s.group = g
 	}
-	return a.group
+	return s.group
 }
 
-func (a *Store) show(s failover.VoterState) {
-	old := a.state.Swap(&s)
-	if !reflect.DeepEqual(old, &s) {
-		wait.TrySend(a.changed)
+func (s *Store) show(shown failover.VoterState) {
+	old := s.state.Swap(&shown)
+	if !reflect.DeepEqual(old, &shown) {
+		wait.TrySend(s.changed)
 	}
 }
 
 // publish keeps the link voter equal to the state. The tree reports its own errors.
-func (a *Store) publish() {
-	link := schema.Voter.Of(a.cfg.Node)
-	for wait.For(a.ctx, a.changed) == nil {
-		switch state := a.state.Load(); {
+func (s *Store) publish() {
+	link := schema.Voter.Of(s.cfg.Node)
+	for wait.For(s.ctx, s.changed) == nil {
+		switch state := s.state.Load(); {
 		case state == nil:
 		case state.Group != 0:
-			s := *state
-			s.Founded = s.Founded || a.wasFounded()
-			if text, _ := json.Marshal(s); link.Get(a.cfg.Tree) != string(text) {
-				_ = a.cfg.Tree.Set(link.To(string(text)))
+			shown := *state
+			shown.Founded = shown.Founded || s.wasFounded()
+			if text, _ := json.Marshal(shown); link.Get(s.cfg.Tree) != string(text) {
+				_ = s.cfg.Tree.Set(link.To(string(text)))
 			}
-		case link.Exists(a.cfg.Tree):
-			_ = a.cfg.Tree.Delete(link.Path)
+		case link.Exists(s.cfg.Tree):
+			_ = s.cfg.Tree.Delete(link.Path)
 		}
 	}
 }
@@ -155,24 +155,24 @@ func (a *Store) publish() {
 // It returns the entries that have changed since its last success, at first all, as of some time during the call and
 // after its changes. Deleted keys are not among them. After a success no earlier call of this node takes effect any
 // more, not even one of an earlier start. After an error the changes are undecided.
-func (a *Store) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
+func (s *Store) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
 	select {
-	case a.turn <- struct{}{}:
-		defer func() { <-a.turn }()
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 	for ctx.Err() == nil {
-		a.last.Number++
-		c := a.last
+		s.last.Number++
+		c := s.last
 		c.Changes = changes
-		got, err := a.ask(ctx, &c)
+		got, err := s.ask(ctx, &c)
 		if err != nil {
 			return nil, err
 		}
-		a.last.Session = got.Session
+		s.last.Session = got.Session
 		if !got.Refused {
-			a.last.Since = got.Index
+			s.last.Since = got.Index
 			return got.Entries, nil
 		}
 	}
@@ -180,25 +180,25 @@ func (a *Store) Swap(ctx context.Context, changes []Entry) ([]Entry, error) {
 }
 
 // ask sends a call to all voters at once, so that no failed one delays it, and returns the first answer.
-func (a *Store) ask(ctx context.Context, c *call) (*answer, error) {
+func (s *Store) ask(ctx context.Context, c *call) (*answer, error) {
 	again := time.NewTimer(0)
 	defer again.Stop()
 	for {
 		select {
 		case <-again.C:
-			a.deliver(delivery{frame{Call: c}, a.cfg.Node, a.answers})
-			for _, node := range a.voters().Nodes {
-				offer(a.queueTo(node), frame{Call: c})
+			s.deliver(delivery{frame{Call: c}, s.cfg.Node, s.answers})
+			for _, node := range s.voters().Nodes {
+				offer(s.queueTo(node), frame{Call: c})
 			}
 			again.Reset(resend + time.Duration(len(c.Changes))*resendPerChange)
-		case f := <-a.answers:
+		case f := <-s.answers:
 			if f.Answer.Start == c.Start && f.Answer.Number == c.Number {
 				return f.Answer, nil
 			}
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
-		case <-a.ctx.Done():
-			return nil, a.ctx.Err()
+		case <-s.ctx.Done():
+			return nil, s.ctx.Err()
 		}
 	}
 }

@@ -134,34 +134,34 @@ func (t *timing) silence(node string) time.Duration {
 
 // slowestNeeded returns the news of the slowest voter that a majority needs. Only the voters that have greeted after a time
 // count, because a dead one makes the others necessary.
-func (a *Store) slowestNeeded(since time.Time) news {
-	all := a.timing.greetings(since)
-	if a.greeting.Load() != nil {
-		all = append(all, a.timing.own())
+func (s *Store) slowestNeeded(since time.Time) news {
+	all := s.timing.greetings(since)
+	if s.greeting.Load() != nil {
+		all = append(all, s.timing.own())
 	}
 	if len(all) == 0 {
 		return news{}
 	}
 	slices.SortFunc(all, func(x, y news) int { return cmp.Or(cmp.Compare(x.Sync, y.Sync), cmp.Compare(x.Patience, y.Patience)) })
-	majority := len(a.voters().Nodes)/2 + 1
+	majority := len(s.voters().Nodes)/2 + 1
 	return all[min(majority, len(all))-1]
 }
 
 // Delay returns how much longer than usual a call can take, because of slow disks and Config.Timeout. It grows while a
 // necessary voter waits for its disk.
-func (a *Store) Delay() time.Duration {
-	slowest := a.slowestNeeded(time.Now().Add(-silence))
+func (s *Store) Delay() time.Duration {
+	slowest := s.slowestNeeded(time.Now().Add(-silence))
 	return syncsPerCall*slowest.Sync + max(0, slowest.Patience-minTimeout)
 }
 
 // MajoritySilence returns the time since this node has heard enough other voters for a majority without it. Voters greet
 // about once a second.
-func (a *Store) MajoritySilence() time.Duration {
-	voters := a.voters().Nodes
+func (s *Store) MajoritySilence() time.Duration {
+	voters := s.voters().Nodes
 	var silences []time.Duration
 	for _, node := range voters {
-		if node != a.cfg.Node {
-			silences = append(silences, a.timing.silence(node))
+		if node != s.cfg.Node {
+			silences = append(silences, s.timing.silence(node))
 		}
 	}
 	majority := len(voters)/2 + 1
@@ -174,9 +174,9 @@ func (a *Store) MajoritySilence() time.Duration {
 
 // ConnectedWithin reports whether a node has got a new connection to this node or a voter within the last span. That
 // proves that it has both sent and received, which further frames on an old connection do not.
-func (a *Store) ConnectedWithin(node string, span time.Duration) bool {
-	a.timing.mu.Lock()
-	defer a.timing.mu.Unlock()
-	p := a.timing.peers[node]
+func (s *Store) ConnectedWithin(node string, span time.Duration) bool {
+	s.timing.mu.Lock()
+	defer s.timing.mu.Unlock()
+	p := s.timing.peers[node]
 	return time.Since(p.connected) < span || time.Since(p.connectedToOthers) < span
 }

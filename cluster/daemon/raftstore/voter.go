@@ -67,61 +67,61 @@ type view struct {
 }
 
 // vote runs a voter whenever the node is named as one, or still has its store.
-func (a *Store) vote() {
-	named := func() bool { return slices.Contains(a.voters().Nodes, a.cfg.Node) }
-	for outdated := false; a.ctx.Err() == nil; {
-		kept, err := removeStores(a.cfg, a.cfg.Group-1)
-		if len(a.voters().Nodes) == 0 {
+func (s *Store) vote() {
+	named := func() bool { return slices.Contains(s.voters().Nodes, s.cfg.Node) }
+	for outdated := false; s.ctx.Err() == nil; {
+		kept, err := removeStores(s.cfg, s.cfg.Group-1)
+		if len(s.voters().Nodes) == 0 {
 			return
 		}
-		if err == nil && kept > a.cfg.Group {
+		if err == nil && kept > s.cfg.Group {
 			err = fmt.Errorf("this node has the store of the later group %d", kept)
 		}
-		if err == nil && (kept == a.cfg.Group || named()) {
-			if err = a.runVoter(&outdated); err == nil {
-				_, err = removeStores(a.cfg, a.cfg.Group)
+		if err == nil && (kept == s.cfg.Group || named()) {
+			if err = s.runVoter(&outdated); err == nil {
+				_, err = removeStores(s.cfg, s.cfg.Group)
 			}
 		}
-		if a.ctx.Err() != nil {
+		if s.ctx.Err() != nil {
 			return
 		}
 		switch {
 		case err == nil:
-			a.show(failover.VoterState{})
-			for !named() && wait.Sleep(a.ctx, poll) == nil {
+			s.show(failover.VoterState{})
+			for !named() && wait.Sleep(s.ctx, poll) == nil {
 			}
 		case errors.Is(err, errOutdated) && !outdated:
-			a.cfg.Log.Warn("this voter joins its group again", logkey.Err, err)
+			s.cfg.Log.Warn("this voter joins its group again", logkey.Err, err)
 			outdated = true
 		default:
-			a.showProblem(err)
-			_ = wait.Sleep(a.ctx, poll)
+			s.showProblem(err)
+			_ = wait.Sleep(s.ctx, poll)
 		}
 	}
 }
 
 // showProblem publishes why this node cannot vote.
-func (a *Store) showProblem(err error) {
-	if old := a.state.Load(); old == nil || old.Problem == "" {
-		a.cfg.Log.Error("this node cannot vote", logkey.Err, err)
+func (s *Store) showProblem(err error) {
+	if old := s.state.Load(); old == nil || old.Problem == "" {
+		s.cfg.Log.Error("this node cannot vote", logkey.Err, err)
 	}
-	a.show(failover.VoterState{Group: a.cfg.Group, Problem: fmt.Sprintf("%.200s", err)})
+	s.show(failover.VoterState{Group: s.cfg.Group, Problem: fmt.Sprintf("%.200s", err)})
 }
 
 // runVoter returns nil when the group does not need this node any more. It replaces an outdated store first.
-func (a *Store) runVoter(outdated *bool) (err error) {
-	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, shared: a, peers: map[string]peer{},
+func (s *Store) runVoter(outdated *bool) (err error) {
+	v := &voter{replica: replica{store: &store{}, serials: map[uint64]uint64{}}, shared: s, peers: map[string]peer{},
 		heard: map[uint64]time.Time{}, waiting: map[string]waiter{}, proposed: map[string]session{},
 		leaderTimeout: minTimeout, timeoutRequests: map[string]timeoutRequest{}}
 	defer func() {
-		a.greeting.Store(nil)
+		s.greeting.Store(nil)
 		if cause := recover(); cause != nil { // all voters can have this fault, so the store stays
 			err = fmt.Errorf("internal error: %v", cause)
 		}
 		v.closeStore(err)
 	}()
-	frames, err := v.store.open(a.cfg)
-	switch err = errors.Join(err, a.ctx.Err()); {
+	frames, err := v.store.open(s.cfg)
+	switch err = errors.Join(err, s.ctx.Err()); {
 	case err != nil:
 	case *outdated || len(frames) == 0:
 		err = v.reset(newID(), &pb.Message{})
@@ -131,11 +131,11 @@ func (a *Store) runVoter(outdated *bool) (err error) {
 	if err != nil {
 		return err
 	}
-	for len(a.inbox) > 0 {
-		<-a.inbox
+	for len(s.inbox) > 0 {
+		<-s.inbox
 	}
 	*outdated, v.started = false, time.Now()
-	a.greeting.Store(v.greeting())
+	s.greeting.Store(v.greeting())
 	v.greet()
 	return v.run()
 }

@@ -12,7 +12,7 @@ type Part interface {
 	// Prepare begins a round, before any fact is read. It passes on the links that need no decision.
 	Prepare(s *symlinktree.Snapshot)
 	// Collect adds the facts of the part. It can read those of the parts before it, but must not change them. A round
-	// calls it again after each plan.preliminaryAction.
+	// calls it again after each preliminary action.
 	Collect(s *symlinktree.Snapshot, f *plan.Facts)
 	// Execute carries out an action of this round, or returns the transition that does so in the background. handled is
 	// false for the actions of other parts. A part logs or publishes its failures itself.

@@ -54,7 +54,7 @@ type PreResyncKeeper struct {
 	snap  *snapshot.Snapshot
 }
 
-// NewPreResyncKeeper returns the Keeper of a resource.
+// NewPreResyncKeeper returns the PreResyncKeeper of a resource.
 func NewPreResyncKeeper(r *replica.Replica, cfg PreResyncConfig) *PreResyncKeeper {
 	k := &PreResyncKeeper{r: r, cfg: cfg}
 	var err error

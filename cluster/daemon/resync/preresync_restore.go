@@ -54,7 +54,7 @@ func (k *PreResyncKeeper) restoreStep(snap *snapshot.Snapshot, order symlinktree
 // Vouch tells the snapshots whether a disk that is being attached matches its fingerprint. A step may call it.
 func (k *PreResyncKeeper) Vouch(in plan.MemberState, disk *device.Disk) {
 	if store := k.cfg.Storage.Store; store.Get(snapshot.PreResyncSnapshotName) != nil {
-		c := device.OpenEvidence(k.r.FS, k.r.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
+		c := device.OpenFingerprint(k.r.FS, k.r.Path(schema.SamplesFile), in.DiskPosition(), in.Pos.End()).Check(disk)
 		snapshot.RecoveryWindowOf(store).Vouch(c.Places > 0 && c.Differ == 0)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"mars/symlinktree"
 )
 
-// reviewFacts returns the facts for plan.reviewPreResync.
+// reviewFacts returns the facts by which the planner reviews the snapshot.
 func (k *PreResyncKeeper) reviewFacts(s *symlinktree.Snapshot) *plan.PreResyncReviewFacts {
 	store := k.cfg.Storage.Store
 	hasSnapshot := store.Get(snapshot.PreResyncSnapshotName) != nil

@@ -44,7 +44,7 @@ type Tracking struct {
 	measured measurement
 }
 
-// NewTracking returns the Part of a resource.
+// NewTracking returns the Tracking of a resource.
 func NewTracking(r *replica.Replica, cfg TrackingConfig) *Tracking { return &Tracking{r: r, cfg: cfg} }
 
 // Prepare takes the result of a job that has ended.

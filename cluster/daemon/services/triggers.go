@@ -34,7 +34,7 @@ type TriggerWriter struct {
 	deposed map[symlinktree.Resource]bool // the last result of failover.Deposed
 }
 
-// NewTriggerWriter returns the Writer of a node.
+// NewTriggerWriter returns the TriggerWriter of a node.
 func NewTriggerWriter(cfg TriggerConfig) *TriggerWriter {
 	return &TriggerWriter{cfg: cfg, again: make(map[symlinktree.Resource]*time.Timer), deposed: make(map[symlinktree.Resource]bool)}
 }

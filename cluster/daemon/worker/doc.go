@@ -1,5 +1,5 @@
 // Package worker brings each resource of a node to the state that the tree asks for. A Set has one Worker for each
-// membership or remote attachment. See docs/internals/design/worker.md beside this file.
+// membership or remote attachment. See docs/internals/design/worker.md.
 //
 // A Worker runs in rounds: facts.go collects the state of the replica, plan.Decide returns the actions, act.go executes
 // them, and publish.go writes the status links. The result of an action is a fact of the next round.

@@ -59,7 +59,7 @@ type request struct {
 	answer atomic.Pointer[schema.JobAnswer] // likewise. It counts even while the link cannot be written
 }
 
-// newJobRunner returns the Runner of a resource.
+// newJobRunner returns the jobRunner of a resource.
 func newJobRunner(r *replica.Replica, cfg jobRunnerConfig) *jobRunner {
 	x := &jobRunner{r: r, cfg: cfg, wake: make(chan struct{}, 1), requests: make(map[string]*request)}
 	x.ctx, x.stop = context.WithCancel(context.Background())

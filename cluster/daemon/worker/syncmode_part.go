@@ -50,7 +50,7 @@ func newSyncModePart(cfg SyncModeConfig) *syncModePart {
 	return &syncModePart{SyncModeConfig: cfg, promise: schema.SyncPromise.Of(cfg.Res, cfg.Node).Get(cfg.Tree)}
 }
 
-// Collect adds the facts for plan.steerSyncMode.
+// Collect adds the facts by which the planner chooses the sync mode.
 func (p *syncModePart) Collect(_ *symlinktree.Snapshot, f *plan.Facts) {
 	f.SyncMode = &plan.SyncModeFacts{
 		Promise:       p.promise,

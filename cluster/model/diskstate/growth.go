@@ -55,7 +55,8 @@ type Sizes struct {
 // A member is in one of these states:
 //
 //   - It has not opened its disk yet, or its resync is unfinished. It copies everything, unless it only lacks a volume.
-//   - It is complete, but the device has grown by several steps, or not by zeroes. It follows the layouts one by one.
+//   - It is complete, but the device has grown by several steps, or not by zeroes. It follows the layouts one by one,
+//     or copies the new part if the resource has a plain layout.
 //   - It is complete, and at most one growth by zeroes is ahead or announced. It prepares its disk for that one.
 func ReadSizes(t schema.Reader, r symlinktree.Resource, host string) Sizes {
 	device := schema.Size.Of(r).Get(t)

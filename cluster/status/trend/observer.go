@@ -34,25 +34,26 @@ var conditionKinds = map[string]struct {
 	kind Kind
 	text string // %s is the host
 }{
-	status.CondBehind.Name: {FellBehind, "%s fell behind"}, status.CondNotReplayed.Name: {FellBehind, "%s fell behind"}, status.CondBacklog.Name: {FellBehind, "%s fell behind"},
-	status.CondReplicaBehind.Name: {FellBehind, "%s fell behind"}, status.CondReplicaNotReplayed.Name: {FellBehind, "%s fell behind"},
-	status.CondPrimarySilent.Name: {PeerLost, "no contact with %s"}, status.CondPrimarySilentLast.Name: {PeerLost, "no contact with %s"},
-	status.CondPrimaryUnheard.Name: {PeerLost, "no contact with %s"}, status.CondOldPrimarySilent.Name: {PeerLost, "no contact with %s"},
-	status.CondReplicaSilent.Name: {PeerLost, "no contact with %s"}, status.CondReplicaUnheard.Name: {PeerLost, "no contact with %s"},
-	status.CondReplicaStopped.Name: {PeerLost, "marsd on %s stopped"},
-	status.CondNotConnected.Name:   {PeerLost, "no connection with %s"}, status.CondSecretDiffers.Name: {PeerLost, "no connection with %s"},
-	status.CondEmergency.Name: {EmergencyBegun, "emergency mode on %s"},
+	status.CondBehind.Name:             {FellBehind, "%s fell behind"},
+	status.CondNotReplayed.Name:        {FellBehind, "%s fell behind"},
+	status.CondBacklog.Name:            {FellBehind, "%s fell behind"},
+	status.CondReplicaBehind.Name:      {FellBehind, "%s fell behind"},
+	status.CondReplicaNotReplayed.Name: {FellBehind, "%s fell behind"},
+	status.CondPrimarySilent.Name:      {PeerLost, "no contact with %s"},
+	status.CondPrimarySilentLast.Name:  {PeerLost, "no contact with %s"},
+	status.CondPrimaryUnheard.Name:     {PeerLost, "no contact with %s"},
+	status.CondOldPrimarySilent.Name:   {PeerLost, "no contact with %s"},
+	status.CondReplicaSilent.Name:      {PeerLost, "no contact with %s"},
+	status.CondReplicaUnheard.Name:     {PeerLost, "no contact with %s"},
+	status.CondReplicaStopped.Name:     {PeerLost, "marsd on %s stopped"},
+	status.CondNotConnected.Name:       {PeerLost, "no connection with %s"},
+	status.CondSecretDiffers.Name:      {PeerLost, "no connection with %s"},
+	status.CondEmergency.Name:          {EmergencyBegun, "emergency mode on %s"},
 }
-
-// primaryLost has the conditions in which the host without contact is the primary.
-var primaryLost = []string{status.CondPrimarySilent.Name, status.CondPrimarySilentLast.Name}
 
 // endTexts are the texts of events that end a condition; %s is the host.
 var endTexts = map[Kind]string{CaughtUp: "%s caught up", PeerReturned: "%s is back",
 	EmergencyEnded: "emergency mode on %s ended", SyncBegun: "%s began to sync", SyncEnded: "%s finished syncing"}
-
-// syncProgress has the conditions of a sync that goes its way. The amount that is left reports its begin and its end.
-var syncProgress = []string{status.CondSyncRunning.Name, status.CondSyncStarting.Name, status.CondSyncQueued.Name}
 
 // confirmAfter is how long a condition has to last before it becomes an event.
 const confirmAfter = 2 * pollInterval
@@ -176,8 +177,8 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 	var events []Event
 	there := make(map[problem]bool)
 	for _, f := range status.Problems(findings) {
-		if slices.Contains(syncProgress, f.Name) {
-			continue
+		if f.Is(status.CondSyncRunning, status.CondSyncStarting, status.CondSyncQueued) {
+			continue // the amount that is left reports the begin and the end of a sync
 		}
 		p := newProblem(resource, f.About, f.Name)
 		if _, told := o.open[p]; told || there[p] {
@@ -200,7 +201,7 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 		} else if cause, ok := strings.CutPrefix(f.Problem, e.Text+": "); ok {
 			o.causes[p] = cause
 		}
-		if slices.Contains(primaryLost, f.Name) {
+		if f.Is(status.CondPrimarySilent, status.CondPrimarySilentLast) {
 			o.causes[p] = "it is the primary, so the resource may be down"
 		}
 		o.open[p] = e
@@ -244,7 +245,7 @@ func (o *observer) nextConfirmation(resource string) (at time.Time) {
 // shortText returns a finding without its details, in at most textLimit bytes.
 func shortText(f status.Finding) string {
 	s := f.Problem
-	if !slices.Contains([]string{status.CondMessage.Name, status.CondBrokenLink.Name, status.CondClockOff.Name}, f.Name) {
+	if !f.Is(status.CondMessage, status.CondBrokenLink, status.CondClockOff) {
 		s, _, _ = strings.Cut(s, ": ")
 	}
 	if len(s) > textLimit {

@@ -70,7 +70,7 @@ type track struct {
 	open      *record // nil: nothing is known since the last batch
 }
 
-// NewRPOMeter returns a Meter that passes its events to submit. boot identifies the monotonic clock.
+// NewRPOMeter returns an RPOMeter that passes its events to submit. boot identifies the monotonic clock.
 func NewRPOMeter(boot string, now time.Duration, submit func(...eventlog.Event) error) *RPOMeter {
 	return &RPOMeter{boot: boot, submit: submit, tracks: make(map[string]*track), written: now, interval: usualInterval,
 		latest: now + usualInterval, early: now + usualInterval, credit: earlyBurst}

@@ -126,7 +126,7 @@ type commandExit int
 
 func (c commandExit) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
-// ExitCode returns the code for admin.Client.Rehearse.
+// ExitCode returns the code for ops.Rehearse.
 func (c commandExit) ExitCode() int { return int(c) }
 
 // runCommand runs the command with the terminal of marsadm, and adds env to its environment. SIGTERM and SIGINT end the command, not

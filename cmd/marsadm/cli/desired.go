@@ -150,7 +150,7 @@ func restoreAll(ctx context.Context, s *session, args []string) error {
 	return s.start(ctx, &v, args)
 }
 
-// differenceReport is an admin.Difference in a resultDocument.
+// differenceReport is a rules.Difference in a resultDocument.
 type differenceReport struct {
 	Resource string `json:"resource"`
 	Key      string `json:"key"`

@@ -76,7 +76,11 @@ func runFailover(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	o := ops.FailoverOptions{AdmitClients: optAdmitClients.of(s), MaxLoss: optMaxLoss.ifGiven(s)}
-	outcomes, err := ops.Failover(ctx, s.Session, list, o)
+	var outcomes []ops.FailoverOutcome
+	err = s.operate(ctx, func() (err error) { // a hook can have taken long
+		outcomes, err = ops.Failover(ctx, s.Session, list, o)
+		return err
+	})
 	if s.result != nil {
 		s.result.Failover = failoverJSON(outcomes)
 	}
@@ -107,7 +111,7 @@ func suggestFrom(s *session, outcomes []ops.FailoverOutcome, err error) {
 	}
 }
 
-// failoverReport is admin.FailoverReport as `failover --json` shows it.
+// failoverReport is ops.FailoverOutcome as `failover --json` shows it.
 type failoverReport struct {
 	Resource       string       `json:"resource"`
 	OldPrimary     string       `json:"old_primary"`

@@ -104,7 +104,7 @@ func restorePoint(ctx context.Context, j *job) error {
 	return ops.SetRestorePoint(ctx, j.Session, j.args[0])
 }
 
-// rewindReport is admin.Rewound as `rewind --json` shows it.
+// rewindReport is schema.RewindResult as `rewind --json` shows it.
 type rewindReport struct {
 	Position string  `json:"position"`
 	Time     float64 `json:"time_seconds"`

@@ -17,7 +17,7 @@ import (
 // failovers have cost, and when its recovery was last tested. It reads the event log and the summary of status, and
 // measures nothing itself.
 
-// rpoEventKinds are the kinds of the events that New needs.
+// rpoEventKinds are the kinds of the events that newRPOReport needs.
 var rpoEventKinds = []eventlog.Kind{eventlog.Measurement, eventlog.Failover, eventlog.Recovered, eventlog.Drill}
 
 // RPOReport is `marsadm report --json`. docs/reference/CLI-JSON.md explains the keys.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -187,6 +188,20 @@ func TestParallel(t *testing.T) {
 	res := r.run("--timeout=1", "--parallel", "attach", strings.Join(list, ","))
 	if res.code != ExitTimeout || strings.Count(res.err, "ERROR") != 1 || !strings.Contains(res.err, "attach r3 on hosta") {
 		t.Errorf("exit %d, want a timeout for r3 alone: %s", res.code, res.err)
+	}
+}
+
+// After an interrupt, no further resource is changed, also if they wait for a turn of --parallel.
+func TestInterruptStopsParallel(t *testing.T) {
+	r := newRig(t, "hosta")
+	r.use("pair")
+	r.put("resource-r1/data-hosta -> /disk\nresource-r1/todo-hosta/connect -> 1")
+	before := r.state()
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(errors.New("interrupt"))
+	res := r.runContext(ctx, "pause-fetch", "r0,r1", "--parallel=2", "--no-wait")
+	if res.code != ExitFailed || !strings.Contains(res.err, "interrupt") || !reflect.DeepEqual(r.state(), before) {
+		t.Errorf("exit code %d, want a failure that names the interrupt, and an unchanged tree: %s", res.code, res.err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -220,10 +221,23 @@ func (j *job) runWithHooks(ctx context.Context, v *verb) error {
 	if err := j.runHooks(ctx, "pre", string(j.Res), j.args); err != nil {
 		return err
 	}
-	if err := v.each(ctx, j); err != nil {
+	if err := j.operate(ctx, func() error { return v.each(ctx, j) }); err != nil {
 		return err
 	}
 	return j.runHooks(ctx, "post", string(j.Res), j.args)
+}
+
+// operate runs an action that changes something, unless the command was interrupted. The action fails if it could not
+// read a link, because that has counted as missing.
+func (s *session) operate(ctx context.Context, action func() error) error {
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	err := action()
+	if s.Tree == nil {
+		return err
+	}
+	return cmp.Or(s.Tree.Err(), err)
 }
 
 // deadline returns a context with the time of one command on one resource. Waits check the time themselves; the context

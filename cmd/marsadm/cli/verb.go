@@ -387,7 +387,11 @@ func (s *session) start(ctx context.Context, v *verb, args []string) error {
 		if v.res != noRes {
 			rest = args
 		}
-		return s.named(s.recorded(v, func() error { return v.run(ctx, s, rest) }))
+		action := func() error { return v.run(ctx, s, rest) }
+		if v.changes() {
+			return s.named(s.recorded(v, func() error { return s.operate(ctx, action) }))
+		}
+		return s.named(s.recorded(v, action))
 	}
 	list, err := s.resources(ctx, v, res)
 	if err != nil {

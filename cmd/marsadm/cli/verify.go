@@ -78,7 +78,7 @@ type verifyReport struct {
 	Copies   []copyReport `json:"copies"`
 }
 
-// copyReport is admin.Copy as `verify --json` shows it.
+// copyReport is schema.VerifiedCopy as `verify --json` shows it.
 type copyReport struct {
 	Host      string                 `json:"host"`
 	Outcome   string                 `json:"outcome"`

@@ -8,7 +8,7 @@ import (
 	"mars/cluster/status"
 )
 
-func isOutsider(e reason) bool { return e.Condition == "outsider" }
+func isOutsider(e reason) bool { return e.Condition == status.CondOutsider.Name }
 
 // outsiderText returns the output of `marsadm why` for a host without a copy. If that is this node, the state of a
 // member follows its own reasons.

@@ -53,7 +53,7 @@ type throttle struct {
 	lastSync  time.Duration // how long the last one has taken
 }
 
-// newThrottle returns a Throttle. unsynced returns how many bytes wait for a sync; 0 if no sync can succeed.
+// newThrottle returns a throttle. unsynced returns how many bytes wait for a sync; 0 if no sync can succeed.
 func newThrottle(unsynced func() int64) *throttle { return &throttle{unsynced: unsynced} }
 
 // BeginSync notes that a sync begins. EndSync has to follow before the next one.

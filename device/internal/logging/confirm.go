@@ -108,7 +108,7 @@ func deliver(answers []answer) {
 	}
 }
 
-// NewConfirmWaiter returns the Waiter for the logs of host that are in idx. At first it waits for no member.
+// NewConfirmWaiter returns the ConfirmWaiter for the logs of host that are in idx. At first it waits for no member.
 func NewConfirmWaiter(rep *report.Reporter, idx *extent.Index, host string) *ConfirmWaiter {
 	return &ConfirmWaiter{rep: rep, idx: idx, host: host}
 }

@@ -42,8 +42,8 @@ func Check(t *testing.T, groups ...Group) {
 		return
 	}
 	program := build(t, patches)
-	passed := map[string]bool{} // the patterns whose tests have passed without a mutant
 	for _, g := range groups {
+		passed := map[string]bool{} // the patterns whose tests have passed without a mutant
 		for _, m := range g.Mutants {
 			t.Run(m.Name, func(t *testing.T) {
 				if g.Needs != nil {
@@ -51,7 +51,7 @@ func Check(t *testing.T, groups ...Group) {
 				}
 				pattern := cmp.Or(m.Run, g.Run)
 				if !passed[pattern] {
-					if out, err := g.run(t, program, pattern, "", testutil.TierShort); err != nil {
+					if out, err := g.run(t, program, pattern, ""); err != nil {
 						t.Fatalf("without a mutant: %v\n%s", err, out)
 					}
 					passed[pattern] = true
@@ -64,11 +64,7 @@ func Check(t *testing.T, groups ...Group) {
 
 // detect fails unless a test fails with the mutant.
 func (g Group) detect(t *testing.T, program, pattern string, m Mutant) {
-	tier := testutil.TierShort
-	if g.LongForms {
-		tier = testutil.TierAll
-	}
-	out, err := g.run(t, program, pattern, m.Name, tier)
+	out, err := g.run(t, program, pattern, m.Name)
 	if !bytes.Contains(out, []byte("--- FAIL")) {
 		t.Errorf("no test notices the mutant: %v\n%s", err, out)
 	}
@@ -78,7 +74,11 @@ func (g Group) detect(t *testing.T, program, pattern string, m Mutant) {
 }
 
 // run runs the tests that match pattern until the first failure.
-func (g Group) run(t *testing.T, program, pattern, mutant string, tier testutil.Tier) (output []byte, err error) {
+func (g Group) run(t *testing.T, program, pattern, mutant string) (output []byte, err error) {
+	tier := testutil.TierShort
+	if g.LongForms {
+		tier = testutil.TierAll
+	}
 	flags := []string{"-test.run=" + pattern, "-test.failfast", "-test.timeout=" + timeLeft(t).String()}
 	cmd := exec.Command(program, append(flags, g.Flags...)...)
 	cmd.Env = append(os.Environ(), selector+"="+mutant, "MARS_TESTS="+tier.String(), "MARS_SEED=1", "MARS_SOAK=")

@@ -1,6 +1,6 @@
 package mutants
 
-// StoredDataMutants returns those of Mutants that only the samples of the releases notice.
+// StoredData are missing readers for the stored data of a release. Only the samples of the releases notice them.
 var StoredData = []Mutant{
 	// A log without lineage has no predecessor.
 	{Name: "history-needs-lineage", In: "history.History.derivedBefore", Old: "if at.log.Seq <= 1", New: "OLD || true"},
