@@ -275,7 +275,7 @@ func (willingSpace) TryReadAt([]byte, int64) (bool, error) { return true, nil }
 func (d *modelDevice) admits() bool {
 	set := reflect.ValueOf(d.inc.node).Elem().FieldByName("workers")
 	worker := set.Elem().FieldByName("workers").MapIndex(reflect.ValueOf(res))
-	local := (*replica.Replica)(worker.Elem().FieldByName("Local").UnsafePointer())
+	local := (*replica.Replica)(worker.Elem().FieldByName("Replica").UnsafePointer())
 	done, _ := local.Fencing.Around(willingSpace{}).TryReadAt(nil, 0)
 	return done
 }
