@@ -27,7 +27,7 @@ var (
 		"the copy on {member} needs a resync, because the logs that it lacks are deleted or damaged",
 		"{member} gets no new data until it has copied the changed blocks. "+
 			"marsd runs the action itself, unless auto-resync is off, the copy is held back or the resync could lose data",
-		"marsadm invalidate {res}", "{member}")
+		"marsadm invalidate {res}", "{member}", RepairedByInvalidate)
 	condResyncQueued = absenceConditions.add("resync-queued", Info, "",
 		"the automatic resync of {member} waits for other resources there: it needs up to {needs}, and they leave {left}",
 		"{member} stays consistent, but gets no new data until its turn comes. "+
@@ -37,7 +37,7 @@ var (
 		"{member} has paused its resync, because its pre-resync snapshot cannot grow: {cause}",
 		"the resync continues when you free space on {member}; at its budget, enlarge the file system instead. "+
 			"The action continues it now, which can destroy the snapshots there, including the pre-resync snapshot",
-		"marsadm resume-sync {res}", "{member}", RepairedByInvalidate)
+		"marsadm resume-sync {res}", "{member}")
 	CondShorterBySync = absenceConditions.add("shorter-by-sync", Info, "",
 		"{member} has {log} of log to fetch, but a resync would copy only about {changed}",
 		"the action skips that log, which leaves a gap in the recovery window of {member}. "+

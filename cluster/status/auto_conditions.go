@@ -35,7 +35,7 @@ var (
 		"{command}", "{at}")
 	CondNoStandby = autoFailoverConditions.add("no-standby", Warning, "", "automatic failover is not possible: {cause}",
 		"if the primary fails, the resource stays down until you fail over by hand{alone}",
-		"{command}", "{host}", expectedInDrain, tooFewMembers)
+		"{command}", "{host}", expectedInDrain, tooFewMembers, PassingShortage)
 	condSyncCopiesMissing = autoFailoverConditions.add("sync-copies-missing", Warning, "",
 		"sync mode {mode} needs {wanted} copies, but the resource has {count}",
 		"commits are confirmed with fewer copies, as min-copies allows. Add a copy with marsadm join-resource on another "+
@@ -50,7 +50,7 @@ var (
 	condUserMissing = autoFailoverConditions.add("user-missing", Info, "",
 		"the device was in use before the failover to {member}, and is unused now",
 		"a failover starts only an application that follows the primary role. Start any other one on {member}",
-		"", "", PassingShortage)
+		"", "")
 	CondSplitBrainRejoins = autoFailoverConditions.add("split-brain-rejoins", Warning, "",
 		"{member} has writes that were lost in an automatic failover",
 		"marsd saves them, and {member} rejoins {primary} without a command. Watch for the split brain to clear",

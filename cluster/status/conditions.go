@@ -146,7 +146,7 @@ var (
 	CondDiskExchanged = replicationConditions.add("disk-exchanged", Critical, "disk",
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"marsd does not use the disk. Give {host} its own disk back, or overwrite this one with the action",
-		"marsadm invalidate {res}", "{host}")
+		"marsadm invalidate {res}", "{host}", RepairedByInvalidate)
 	condDiskExchangedPrimary = replicationConditions.add("disk-exchanged-primary", Critical, "disk",
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. "+
@@ -156,11 +156,11 @@ var (
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. "+
 			"The action continues with this disk instead, and loses the data that differ",
-		"marsadm primary --force {res}", "{host}", lastCopy, RepairedByInvalidate)
+		"marsadm primary --force {res}", "{host}", lastCopy)
 	CondDiskEdited = replicationConditions.add("disk-edited", Critical, "disk",
 		"the disk {disk} of {host} was changed while it was closed, and a scrub has found it different",
 		"marsd does not use the disk. The action overwrites it with the content of the primary, which discards the change",
-		"marsadm invalidate {res}", "{host}")
+		"marsadm invalidate {res}", "{host}", RepairedByInvalidate)
 	condDetaching = replicationConditions.add("detaching", Warning, "disk",
 		"{host} is detaching its disk", "marsd is writing the rest of the log to the disk",
 		"marsadm wait-resource {res} is-attach-off", "{host}")
@@ -170,12 +170,12 @@ var (
 	condNotAttached = replicationConditions.add("not-attached", Critical, "disk",
 		"marsd on {host} has not opened the disk {disk}{reason}",
 		"{host} replicates nothing. Look in the journal for an error about this disk",
-		"journalctl -u marsd -n 20", "{host}", RepairedByInvalidate)
+		"journalctl -u marsd -n 20", "{host}")
 
 	// Histories
 	CondSplitBrain = replicationConditions.add("split-brain", Critical, "", "split brain: {reason}. {sides}",
 		"nothing is replicated between the sides. The action keeps the data of {keep} and discards {loses}{hint}",
-		"marsadm invalidate {res}", "{losers}")
+		"marsadm invalidate {res}", "{losers}", RepairedByInvalidate)
 	condSplitBrainEmpty = replicationConditions.add("split-brain-empty", Critical, "",
 		"split brain: {lose} {how}, and has written nothing. {sides}",
 		"nothing is replicated between the sides. The action makes {taker} primary. "+
@@ -191,17 +191,17 @@ var (
 		"{lose} has {loses} that {keep} lacks, and has been unreachable for {age}",
 		"continue with {keep}, and watch for {lose} to return. "+
 			"MARS then reports a split brain, and you decide whose data to keep",
-		"marsadm view --watch {res}", "{keep}", effectOfSilence, RepairedByInvalidate)
+		"marsadm view --watch {res}", "{keep}", effectOfSilence)
 	CondCreatedTwice = replicationConditions.add("created-twice", Critical, "",
 		"split brain: {keep} and {lose} have both created the resource, each from its own disk",
 		"nothing is replicated between the sides. The action keeps the disk of {keep} and overwrites all {size} of "+
 			"{losedisk}{hint}. To keep both, run on {creator}: marsadm down {res}; marsadm leave-resource {res}; "+
 			"marsadm create-resource OTHERNAME {losedisk}",
-		"marsadm invalidate {res}", "{losers}")
+		"marsadm invalidate {res}", "{losers}", RepairedByInvalidate)
 	condHistoryUnknown = replicationConditions.add("history-unknown", Warning, "",
 		"the histories of the members cannot be compared: {reason}",
 		"a split brain would go unnoticed. Members publish their histories again when they are connected",
-		"marsadm wait-cluster", "{host}", RepairedByInvalidate)
+		"marsadm wait-cluster", "{host}")
 	CondBeforeGap = replicationConditions.add("before-gap", Critical, "disk",
 		"{behind} needs a resync: its copy ends at {position}, and later writes of {writer} are in no log (after "+
 			"emergency mode, a discarded log end or a change of disks)",
@@ -213,7 +213,7 @@ var (
 		"{command}", "{at}")
 	CondLogRefused = replicationConditions.add("log-refused", Critical, "disk", "replay on {host} has refused a log: {text}",
 		"the disk of {host} is unchanged and gets no new data. The action resyncs it from the primary {primary}",
-		"marsadm invalidate {res}", "{host}")
+		"marsadm invalidate {res}", "{host}", RepairedByInvalidate)
 	condLogRefusedPrimary = replicationConditions.add("log-refused-primary", Critical, "disk",
 		"replay on {host} has refused a log: {text}",
 		"the resource is down, and the disk of {host} is unchanged. "+
@@ -225,12 +225,12 @@ var (
 		"the resource is down, and no other member has a usable copy. "+
 			"The action continues with the unchanged disk of {host}, and discards the writes of the refused log and of "+
 			"later ones",
-		forcedFailover, "{host}", lastCopy, RepairedByInvalidate)
+		forcedFailover, "{host}", lastCopy)
 	CondLogMissing = replicationConditions.add("log-missing", Critical, "disk",
 		"{host} lacks the log that replay needs next, at {position}",
 		"{host} gets no new data unless a member still has this log. "+
 			"The action resyncs the disk from the primary {primary} instead",
-		"marsadm invalidate {res}", "{host}")
+		"marsadm invalidate {res}", "{host}", RepairedByInvalidate)
 	condLogDamagedPrimary = replicationConditions.add("log-damaged-primary", Critical, "",
 		"the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"the resource is down. If another member has these bytes, promote that member instead. "+
@@ -239,11 +239,11 @@ var (
 	condLogDamagedElsewhere = replicationConditions.add("log-damaged-elsewhere", Critical, "",
 		"the log of {host} is damaged at {position}. {best} has every write that {host} had reported to the cluster",
 		"the resource is down. The action promotes {best}. Afterwards run on {host}: marsadm invalidate {res}",
-		forcedFailover, "{best}", RepairedByInvalidate)
+		forcedFailover, "{best}")
 	CondLogDamaged = replicationConditions.add("log-damaged", Critical, "",
 		"the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"{host} gets no new data from the primary {primary}. The action resyncs its disk",
-		"marsadm invalidate {res}", "{host}")
+		"marsadm invalidate {res}", "{host}", RepairedByInvalidate)
 	condReplayRefetch = replicationConditions.add("replay-refetch", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}",
 		"marsd fetches the log again from that position, which repairs it if it is damaged only on {host}{hint}",
@@ -264,7 +264,7 @@ var (
 	condReplayDamagedSource = replicationConditions.add("replay-damaged-source", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}, and {primary} still writes it",
 		"{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}",
-		"marsadm log-rotate {res}", "{primary}", RepairedByInvalidate)
+		"marsadm log-rotate {res}", "{primary}")
 	CondReplayDamaged = replicationConditions.add("replay-damaged", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}",
 		"{host} gets no new data. The action resyncs its disk from the primary {primary}",
@@ -309,7 +309,7 @@ var (
 		"{host} waits for its turn to sync its disk, {left} left",
 		"{host} cannot be promoted until it has finished. Watch for the state Syncing. "+
 			"To let more resources sync at once: marsadm set-global-sync-limit-value",
-		"marsadm view --watch {res}", "{host}")
+		"marsadm view --watch {res}", "{host}", InProgress)
 	condSyncWaiting = replicationConditions.add("sync-waiting", Critical, "disk",
 		"{host} is waiting to sync its disk, {left} left{reason}",
 		"{host} cannot be promoted{hint}",
@@ -350,7 +350,7 @@ var (
 		"journalctl -u marsd -n 20", "{host}")
 	condReplayRunning = replicationConditions.add("replay-running", Info, "", "{host} replays {left} of log{remaining}",
 		"this is normal. Watch that the disk keeps up with the fetched log",
-		"marsadm view --watch {res}", "{host}", InProgress)
+		"marsadm view --watch {res}", "{host}")
 	CondNotConsistent = replicationConditions.add("not-consistent", Critical, "disk",
 		"the disk of {host} is not consistent yet: replay has to catch up with the writes that arrived while it was "+
 			"syncing",
@@ -396,7 +396,7 @@ var (
 		"the replica on {member} needs a resync: later writes of {host} are in no log (after emergency mode, a "+
 			"discarded log end or a change of disks)",
 		"{member} gets no new data. The action starts the resync, if auto-resync does not",
-		"marsadm invalidate {res}", "{member}")
+		"marsadm invalidate {res}", "{member}", RepairedByInvalidate)
 	condReplicaUnusable = replicationConditions.add("replica-unusable", Critical, "",
 		"the replica on {member} has an error: {state}",
 		"{member} cannot be promoted. The action shows the cause and the repair",
@@ -409,7 +409,7 @@ var (
 		"{member} runs, but cannot write its tree: {cause}",
 		"the reported state of {member} is out of date. "+
 			"It can neither hand over nor be promoted, and writes to its devices can stall. {repair}",
-		"{command}", "{member}", RepairedByInvalidate)
+		"{command}", "{member}")
 	CondReplicaStopped = replicationConditions.add("replica-stopped", Warning, "", "marsd on {member} is stopped",
 		"its replica gets no new data"+logsKept, "systemctl start marsd", "{member}", lostContact, expectedInDrain)
 	CondReplicaUnheard = replicationConditions.add("replica-unheard", Warning, "",

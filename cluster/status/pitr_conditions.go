@@ -69,10 +69,10 @@ var (
 		"marsadm timeline {res}", "{member}")
 	CondRewindRunning = pitrConditions.add("rewind-running", Warning, "",
 		"{member} {does}: {progress}", "the device appears when that is complete",
-		"marsadm wait-resource {res} is-device", "{member}")
+		"marsadm wait-resource {res} is-device", "{member}", InProgress)
 	condRewindStuck = pitrConditions.add("rewind-stuck", Critical, "",
 		"a rollback was interrupted on {member}, and marsd cannot undo it: {cause}",
 		"the disk may be a mixture of two points in time, so {member} exports no device as a primary. "+
 			"Roll back again, or accept the content with marsadm rewind {res} --keep-content --force",
-		"marsadm rewind {res} --to TIME", "{primary}", InProgress)
+		"marsadm rewind {res} --to TIME", "{primary}")
 )

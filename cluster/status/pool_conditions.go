@@ -46,7 +46,7 @@ var (
 		"{command}", "{on}", aboutCopies, PassingShortage)
 	CondCopiesSurplus = poolConditions.add("copies-surplus", Warning, "", "there are {count} healthy copies instead of {wanted}",
 		"the surplus takes space and bandwidth. marsd removes no replica by itself",
-		"{command}", "{on}", aboutCopies)
+		"{command}", "{on}", aboutCopies, PassingShortage)
 	condCopyInOtherPool = poolConditions.add("copy-in-other-pool", Info, "",
 		"the copy on {member} stays in the pool {pool}, although {wanted} is asked for",
 		"marsd moves no copy by itself. {hint}", "{command}", "{on}")
@@ -69,13 +69,13 @@ var (
 	condRestoreIncomplete = poolConditions.add("restore-incomplete", Warning, "",
 		"the resource is an incomplete restore from {source}",
 		"it has no device. The action continues the restore; marsadm delete-resource {res} cancels it",
-		"{command}", "{member}", PassingShortage)
+		"{command}", "{member}")
 	CondMoveUnfinished = poolConditions.add("move-unfinished", Warning, "",
 		"the move from {from} to {to} has not finished", "both nodes keep a replica{hint}",
-		"marsadm move {res} {nodes}", "{host}")
+		"marsadm move {res} {nodes}", "{host}", PassingShortage)
 	condMoveRemoving = poolConditions.add("move-removing", Warning, "",
 		"the {what} from {from} to {to} has not finished removing the replica on {leaver}",
 		"that replica may be detached. The action completes the removal; marsadm move {res} {keeper} {leaver} keeps "+
 			"a replica there instead",
-		"marsadm move {res} {leaver} {keeper}", "{host}", PassingShortage)
+		"marsadm move {res} {leaver} {keeper}", "{host}")
 )

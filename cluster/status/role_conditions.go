@@ -55,7 +55,7 @@ var (
 		"{member} has failed to restore its pre-resync snapshot from {age} ago: {cause}",
 		"marsadm failover --force {res} on {member} tries again. "+
 			"If {primary} is back, the action starts a new resync",
-		"marsadm invalidate {res}", "{member}")
+		"marsadm invalidate {res}", "{member}", RepairedByInvalidate)
 	condKeptStateWrong = roleConditions.add("kept-state-wrong", Info, "",
 		"a scrub had found wrong data in the pre-resync snapshot of {member}",
 		"after a failover to that snapshot, applications read the wrong data",
@@ -73,5 +73,5 @@ var (
 		"{host} still refuses processes that may have seen writes that are gone: {clients}",
 		"they get I/O errors instead of older data until you restart them. marsadm admit-clients admits only addresses. "+
 			"Restart them, and watch for this warning to clear",
-		"marsadm view --watch {res}", "{host}", RepairedByInvalidate)
+		"marsadm view --watch {res}", "{host}")
 )

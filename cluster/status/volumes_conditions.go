@@ -22,7 +22,7 @@ var (
 		"ls -l {volumedisk}", "{member}")
 	CondVolumeCopying = volumeConditions.add("volume-copying", Warning, "", "{host} copies {volumes}{progress}",
 		"until then {host} can be promoted only without {volumes}. Watch that the remaining amount shrinks",
-		"marsadm view --watch {res}", "{host}")
+		"marsadm view --watch {res}", "{host}", InProgress)
 	condVolumeCopyPaused = volumeConditions.add("volume-copy-paused", Warning, "replication",
 		"the copy of {volumes} to {host} is paused, {left} left",
 		"{host} can be promoted only without {volumes}",
@@ -30,13 +30,13 @@ var (
 	condVolumeCopyWaiting = volumeConditions.add("volume-copy-waiting", Warning, "",
 		"the copy of {volumes} to {host} waits, {left} left{reason}",
 		"{host} can be promoted only without {volumes}{hint}",
-		"{command}", "{at}", InProgress)
+		"{command}", "{at}")
 	CondVolumesDiffer = volumeConditions.add("volumes-differ", Critical, "",
 		"the volumes on {member} do not match those of the resource, for example after changes on both sides of a "+
 			"split brain",
 		"{member} gets no new data. The action compares all its disks with those of the primary {primary}, and "+
 			"overwrites what differs",
-		"marsadm invalidate {res}", "{member}")
+		"marsadm invalidate {res}", "{member}", RepairedByInvalidate)
 	condVolumesDifferPrimary = volumeConditions.add("volumes-differ-primary", Critical, "",
 		"{member} is designated as primary, but its volumes do not match those of the resource",
 		"the resource is down. {choice}",
@@ -48,5 +48,5 @@ var (
 	condSizeMissing = volumeConditions.add("size-missing", Critical, "",
 		"the symlink that stores the size of the resource is missing",
 		"no member can open its disk after a restart of marsd",
-		"{command}", "{at}", RepairedByInvalidate)
+		"{command}", "{at}")
 )

@@ -5,7 +5,7 @@
 //
 // It builds the tests of package sim with a runtime that makes the same choices in each run (package overlay), and runs one
 // process on one processor for each core.
-package exact
+package main
 
 import (
 	"errors"
