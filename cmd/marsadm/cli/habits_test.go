@@ -97,6 +97,8 @@ func TestHabitsOfScripts(t *testing.T) {
 				// These refuse a repetition: an unknown host can be a typing error, and a snapshot or restore point
 				// that exists has an older content.
 				once := strings.HasPrefix(row.command, "lowlevel-delete-host") || strings.HasPrefix(row.command, "snapshot r0 s") || row.command == "mark r0 m"
+				// The fake marsd does not vote, so new voters never get the quorum that a repetition asks for.
+				once = once || strings.HasPrefix(row.command, "set-voters")
 				if row.verdicts[x] == 'D' && !once {
 					cut += c.habits(t, row.commands()[0])
 				}

@@ -12,28 +12,13 @@ import (
 	"mars/cluster/model/message"
 	"mars/internal/testkit/testutil"
 	"mars/internal/testkit/treetext"
-	"mars/symlinktree"
 )
 
 // messageLine matches a line of rig.put with a message: directory, resource, host, key, stamps, text, time.
 var messageLine = regexp.MustCompile(`(?m)^((?:resource-([^/]+)/)?actual-([^/]+))/msg-(\S+) -> (\S+ \S+) (.+?)( @\S+)?$`)
 
-var someDisk = regexp.MustCompile(`\$DIR/[\w-]+`)
-
-// oneLink is a tree with one link.
-type oneLink struct{ path, value string }
-
-func (l oneLink) Get(path string) (string, bool) {
-	if path != l.path {
-		return "", false
-	}
-	return l.value, true
-}
-
-func (l oneLink) Entry(path string) (symlinktree.Entry, bool) {
-	text, ok := l.Get(path)
-	return symlinktree.Entry{Path: path, Value: text}, ok
-}
+// reasonLine matches a line of rig.put with the reason of a message, and captures its code.
+var reasonLine = regexp.MustCompile(`(?m)^\S+/reason-\S+ -> \S+ \S+ (\S+).*\n?`)
 
 // rewording replaces each clause of each message by a number.
 type rewording struct {
@@ -43,18 +28,13 @@ type rewording struct {
 
 // apply rewords the messages in a text for rig.put. It returns the result without and with the links of their reasons.
 func (w *rewording) apply(text string) (bare, withReasons string) {
-	var reasons string
 	w.codes = nil
-	bare = messageLine.ReplaceAllStringFunc(text, func(line string) string {
+	for _, reason := range reasonLine.FindAllStringSubmatch(text, -1) {
+		w.codes = append(w.codes, message.Code(reason[1]))
+	}
+	withReasons = messageLine.ReplaceAllStringFunc(text, func(line string) string {
 		f := messageLine.FindStringSubmatch(line)
-		dir, source, key, stamps, at := f[1], message.Of(symlinktree.Resource(f[2]), f[3]), f[4], f[5], f[7]
-		if r := source.Get(oneLink{source.Link(key), "1.000000000 1.000000000 " + f[6]}, key).Reason; r.Code != "" {
-			if disk := someDisk.FindString(r.Arg(message.Cause)); r.Code == message.DiskError && disk != "" {
-				r = r.With(message.Path, disk) // as message.OfDisk does
-			}
-			reasons += fmt.Sprintf("\n%s/reason-%s -> %s %s%s", dir, key, stamps, r, at)
-			w.codes = append(w.codes, r.Code)
-		}
+		dir, key, stamps, at := f[1], f[4], f[5], f[7]
 		clauses := strings.Split(f[6], "; ")
 		for i, clause := range clauses {
 			clauses[i] = fmt.Sprintf("«%d»", len(w.clauses))
@@ -62,7 +42,7 @@ func (w *rewording) apply(text string) (bare, withReasons string) {
 		}
 		return fmt.Sprintf("%s/msg-%s -> %s %s%s", dir, key, stamps, strings.Join(clauses, "; "), at)
 	})
-	return bare, bare + reasons
+	return reasonLine.ReplaceAllString(withReasons, ""), withReasons
 }
 
 // findings returns all that why and status say, with the first words wherever they quote a message.
