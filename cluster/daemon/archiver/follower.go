@@ -36,10 +36,11 @@ import (
 //     No log object can cross it. So bridge begins an image after the gap, and Pending.Gap stops stage 1 until that
 //     image is complete.
 //
-// bridge takes the first base snapshot after the gap, which keeps the gap short; a new archive takes the newest. It skips those that the chain has
-// passed already, and those that are not fit for an image. A base snapshot does not record its volumes, so its image
-// gets the present layout. If a volume was removed since the snapshot, that image would silently lack it. So bridge
-// notes in removed and doubtful which snapshots existed when it learned of a removal, and does not use them to cross it.
+// bridge takes the first base snapshot after the gap, which keeps the gap short; a new archive takes the newest. It
+// skips those that the chain has passed already, and those that are not fit for an image. A base snapshot does not
+// record its volumes, so its image gets the present layout. If a volume was removed since the snapshot, that image
+// would silently lack it. So bridge notes in removed and doubtful which snapshots existed when it learned of a removal,
+// and does not use them to cross it.
 type follower struct {
 	cancel   context.CancelFunc
 	done     chan struct{}

@@ -14,8 +14,8 @@ import (
 	"mars/internal/testkit/treetext"
 )
 
-// messageLine matches a line of rig.put with a message: directory, resource, host, key, stamps, text, time.
-var messageLine = regexp.MustCompile(`(?m)^((?:resource-([^/]+)/)?actual-([^/]+))/msg-(\S+) -> (\S+ \S+) (.+?)( @\S+)?$`)
+// messageLine matches a line of rig.put with a message: its path and stamps, its text, and its time.
+var messageLine = regexp.MustCompile(`(?m)^((?:resource-[^/]+/)?actual-[^/]+/msg-\S+ -> \S+ \S+ )(.+?)( @\S+)?$`)
 
 // reasonLine matches a line of rig.put with the reason of a message, and captures its code.
 var reasonLine = regexp.MustCompile(`(?m)^\S+/reason-\S+ -> \S+ \S+ (\S+).*\n?`)
@@ -34,13 +34,13 @@ func (w *rewording) apply(text string) (bare, withReasons string) {
 	}
 	withReasons = messageLine.ReplaceAllStringFunc(text, func(line string) string {
 		f := messageLine.FindStringSubmatch(line)
-		dir, key, stamps, at := f[1], f[4], f[5], f[7]
-		clauses := strings.Split(f[6], "; ")
+		head, words, at := f[1], f[2], f[3]
+		clauses := strings.Split(words, "; ")
 		for i, clause := range clauses {
 			clauses[i] = fmt.Sprintf("«%d»", len(w.clauses))
 			w.clauses = append(w.clauses, clauses[i], clause)
 		}
-		return fmt.Sprintf("%s/msg-%s -> %s %s%s", dir, key, stamps, strings.Join(clauses, "; "), at)
+		return head + strings.Join(clauses, "; ") + at
 	})
 	return reasonLine.ReplaceAllString(withReasons, ""), withReasons
 }
