@@ -94,7 +94,9 @@ $(IMAGE_BASE): packaging/image/base
 	packaging/image/base $@
 
 # docs/internals/TESTING.md explains the tiers. PARTS=NAME,NAME runs only these parts.
+# SINCE=COMMIT leaves out those of test-all that no change since that commit can affect.
 PARTS ?=
+SINCE ?=
 TIME  ?= 1h
 SUITE := $(GO) run ./internal/testkit/suite
 
@@ -105,7 +107,7 @@ test-all soak: MORE = chromium btrfs-progs postgresql samba smbclient libvirt-da
   $(if $(wildcard /usr/sbin/sendmail),,dma)
 
 test-all: deps compile ## for a change of the data path, of handover or of failover, in 100 to 150 minutes; it skips the parts that have passed
-	@$(SUITE) -parts '$(PARTS)' all
+	@$(SUITE) -parts '$(PARTS)' -since '$(SINCE)' all
 
 soak: deps compile ## bulk seeds, long runs with the race detector, all virtual machines and Kubernetes, for TIME
 	@$(SUITE) -parts '$(PARTS)' -time $(TIME) soak
@@ -118,7 +120,7 @@ parts: ## the names of the parts of test, test-all and soak
 
 # Parts that start together would each compile the same packages. The compiler is faster without garbage collection.
 compile:
-	@GOGC=off GOMEMLIMIT=1GiB $(GO) list -export -deps -test ./... >/dev/null
+	@GOGC=off GOMEMLIMIT=1GiB $(GO) list -tags e2e -export -deps -test ./... >/dev/null
 
 # What the end-to-end tests drive: clients that this project did not write.
 DEBS := rsync qemu-utils libnbd-bin python3-libnbd nbdkit restic fuse3 fio e2fsprogs python3 util-linux iproute2 fdisk xfsprogs lvm2 cryptsetup-bin mmdebstrap resource-agents libxml2-utils systemd
@@ -134,7 +136,7 @@ deps:
 
 lint:
 	@test -z "$$(gofmt -s -l . | tee /dev/stderr)"
-	GOGC=400 $(GO) run -tags lint ./internal/testkit/lint -tags lint ./...
+	GOGC=400 $(GO) run -tags lint ./internal/testkit/lint -tags lint,e2e ./...
 	$(GO) mod tidy -diff
 
 bench: MORE = postgresql strace

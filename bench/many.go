@@ -113,7 +113,7 @@ func (n *marsNode) readOnce(ctx context.Context, resource string) error {
 
 // measureCSI runs the test that has a client instead of Kubernetes, and adds the costs that it prints.
 func measureCSI(ctx context.Context, t *table) error {
-	cmd := exec.CommandContext(ctx, "go", "test", "-vet=off", "-count=1", "-v", "-run=^TestManyVolumes$", "mars/e2e/csi")
+	cmd := exec.CommandContext(ctx, "go", "test", "-tags=e2e", "-vet=off", "-count=1", "-v", "-run=^TestManyVolumes$", "mars/e2e/csi")
 	cmd.Env = append(cmd.Environ(), "MARS_TESTS=soak")
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -1,5 +1,7 @@
 // Package e2e runs the real marsd and marsadm with real clients. It mocks nothing, and most of its clients come from other
-// projects.
+// projects. Its files have the build tag e2e, which the make targets set:
+//
+//	go test -tags e2e ./e2e/cli
 //
 // # Features
 //
@@ -14,7 +16,7 @@
 //	membership   nodes that join, leave, or are cloned, rebuilt or restored
 //	events       the event log: commands, failovers and conditions, and their copies on other nodes
 //	notify       notifications by mail, webhooks and programs
-//	past         snapshots, moments of the past, rewinds, and a year of use
+//	pitr         snapshots, moments of the past, rewinds, and a year of use
 //	pools        disks that marsd makes, moves and deletes
 //	power        power cuts and killed daemons
 //	released     trees, logs and nodes of the released versions

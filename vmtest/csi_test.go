@@ -1,3 +1,5 @@
+//go:build e2e
+
 package vmtest
 
 import (
@@ -17,7 +19,7 @@ var csiPrograms = []string{"mount", "umount", "blkid", "fsck", "fsck.ext4", "nbd
 // withCSI adds marscsi and the tests of package e2e/csi to a machine.
 func withCSI(v *VM) {
 	build := exec.Command("sh", "-ec", `go build -trimpath -ldflags='-s -w' -o "$0/" mars/cmd/marscsi
-		go test -c -vet=off -trimpath -ldflags='-s -w' -o "$0/" mars/e2e/csi; cp "$1" "$0/initrd"`, v.dir, v.lab.initrd)
+		go test -c -tags=e2e -vet=off -trimpath -ldflags='-s -w' -o "$0/" mars/e2e/csi; cp "$1" "$0/initrd"`, v.dir, v.lab.initrd)
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		v.t.Fatalf("%v: %s", err, out)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package vmtest
 
 import (
@@ -328,7 +330,8 @@ func (l *lab) addOwn() error {
 	defer cancel()
 	bin := filepath.Join(tmp, "bin")
 	// Without symbols, so that the image fits into the memory of the smallest machine.
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", bin+"/", "mars/cmd/marsd", "mars/cmd/marsadm", "mars/vmtest/guest")
+	cmd := exec.CommandContext(ctx, "go", "build", "-tags=e2e", "-trimpath", "-ldflags=-s -w", "-o", bin+"/",
+		"mars/cmd/marsd", "mars/cmd/marsadm", "mars/vmtest/guest")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return err

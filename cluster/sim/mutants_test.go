@@ -321,7 +321,7 @@ func notice(t *testing.T, m *mutant) {
 }
 
 // productMutant is the name of the mistake that package exact has built into the product; see package overlay.
-var productMutant = flag.String("sim.mutant", "", "this build of the product has a mistake of that name, which TestProductMutant has to notice")
+var productMutant = flag.String("sim.mutant", "", "the active mistake in the product, which TestProductMutant has to notice")
 
 // TestProductMutant: the checks detect the mistake in this build.
 func TestProductMutant(t *testing.T) {
@@ -329,6 +329,10 @@ func TestProductMutant(t *testing.T) {
 		testutil.RunBy(t, "cluster/sim/exact:TestProductMutants")
 	}
 	if noticePreResyncSnapshotMutant(t) {
+		return
+	}
+	if *productMutant == "sent-blocks-stay" {
+		noticeKeptBlocks(t)
 		return
 	}
 	if strings.HasSuffix(*productMutant, "-by-stamps") {

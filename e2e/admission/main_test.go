@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package admission tests keys, tokens, backup nodes and the secret.
 package admission
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package advice tests the commands that status and why advise.
 package advice
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package archive tests backups, continuous archives and restores.
 package archive
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package cli tests marsadm, its views, scripts, links that are set by hand, and the Go library.
 package cli
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package csi runs marscsi and marsd on three nodes, with a CSI client in the place of Kubernetes.
 package csi_test
 

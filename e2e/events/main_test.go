@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package events tests the event log with real programs.
 package events
 

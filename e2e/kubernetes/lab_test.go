@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package kubernetes installs the packaged manifests and image on a real Kubernetes with the official sidecars.
 // The cluster runs in namespaces of this machine (testdata/lab.sh). Its programs are kept in the user's cache
 // directory, below mars-k8s. With MARS_E2E_KEEP=1 a failed test keeps its logs.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package membership tests nodes that join, leave, or are cloned, rebuilt or restored.
 package membership
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package notify tests notifications.
 package notify
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package pitr tests snapshots, moments of the past, and rewinds.
 package pitr
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package pools tests disks that marsd makes, moves and deletes.
 package pools
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package power tests power cuts and killed daemons.
 //
 // Power cuts are simulated: /mars and the disk of a node are disks of package crashdisk. The node starts again with

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package released tests trees, logs and nodes of the released versions.
 package released
 

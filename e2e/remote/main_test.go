@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package remote tests the device on any node, and live handovers.
 package remote
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package role tests handovers, failovers and split brains.
 package role
 

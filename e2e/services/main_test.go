@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package services tests packages, systemd, Pacemaker, libvirt, reloads and the examples of the manual.
 package services
 

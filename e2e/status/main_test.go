@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package status tests status, the page and metrics.
 package status
 

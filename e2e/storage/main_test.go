@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package storage tests devices and their clients, disks, logs, full syncs and a full /mars.
 package storage
 

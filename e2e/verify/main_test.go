@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package verify tests comparisons of the copies.
 package verify
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package volumes tests several volumes in one resource.
 package volumes
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package agent runs commands inside a virtual machine for a test outside of it.
 // The two talk over one byte stream, a virtio serial port: lines of JSON, requests
 // in one direction, replies in the other, many commands at once.

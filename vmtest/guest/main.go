@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Command guest is the test's helper inside a virtual machine: the agent, and a program
 // that writes records durably and looks for them afterwards.
 //

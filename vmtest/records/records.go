@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package records writes numbered records into a file, one durable write after the
 // other, and says afterwards whether every record that was acknowledged is there.
 //

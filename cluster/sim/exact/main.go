@@ -20,13 +20,14 @@ import (
 	"sync"
 	"time"
 
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
-// build compiles the tests of package sim into dir, with the given changes of the product.
-func build(tc overlay.Toolchain, dir string, patches []overlay.Patch) (binary string, err error) {
-	flag, err := tc.WriteExact(dir, patches)
+// build compiles the tests of package sim into dir.
+func build(tc overlay.Toolchain, dir string) (binary string, err error) {
+	flag, err := mutants.WriteExact(tc, dir)
 	if err != nil {
 		return "", err
 	}
@@ -48,7 +49,7 @@ func run(args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	binary, err := build(tc, dir, nil)
+	binary, err := build(tc, dir)
 	if err != nil {
 		return err
 	}

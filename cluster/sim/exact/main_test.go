@@ -17,7 +17,7 @@ import (
 func TestRepeatable(t *testing.T) {
 	testutil.Long(t)
 	seeds := testutil.ByTier(0, 10, 100)
-	binary, err := build(testutil.Toolchain(t), t.TempDir(), nil)
+	binary, err := build(testutil.Toolchain(t), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,11 +56,7 @@ var mutantsOfE2E = []string{
 // TestProductMutants runs the product with one mistake at a time. The simulation must detect each of them.
 func TestProductMutants(t *testing.T) {
 	testutil.Long(t)
-	patches, err := mutants.Patches(mutants.Product)
-	if err != nil {
-		t.Fatal(err)
-	}
-	binary, err := build(testutil.Toolchain(t), t.TempDir(), patches)
+	binary, err := build(testutil.Toolchain(t), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

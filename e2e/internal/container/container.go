@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package container boots machines with a real systemd in namespaces, and types commands on them.
 package container
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package crashdisk is a set of disks that remember, for tests of power cuts with
 // a real file system on top. One server exports
 // them all by NBD; every write and every flush of all of them goes, with its data,

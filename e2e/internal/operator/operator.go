@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package operator reads what marsadm why reports, and follows its advice as an operator would.
 package operator
 

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package postgres runs the programs of PostgreSQL against a database of a test.
 package postgres
 

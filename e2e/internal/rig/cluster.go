@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package rig runs clusters of real nodes for the tests of e2e, and has the steps and checks that several features
 // share. A failed step fails the test. Steps without the name of a resource work on r0.
 //

@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package sampling compares the views of marsadm with the files of a node while a test runs.
 package sampling
 

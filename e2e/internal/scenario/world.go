@@ -1,3 +1,5 @@
+//go:build e2e
+
 // Package scenario writes to a replicated resource with a journal, and checks devices and disks against that journal.
 package scenario
 

@@ -3,7 +3,7 @@
 // Command lint runs the checks of go vet and of staticcheck, and refuses hidden statements and mixed conditions. It has
 // the command line of staticcheck:
 //
-//	go run -tags lint ./internal/testkit/lint -tags lint ./...
+//	go run -tags lint ./internal/testkit/lint -tags lint,e2e ./...
 //
 // The two programs would each parse and type-check all packages and their dependencies. This one does it once. The build
 // tag saves `go test ./...` the compilation of 270 packages that only the linter needs.

@@ -80,6 +80,7 @@ func secondBody(f function, name, body string) overlay.Patch {
 	if f.results == "" {
 		statements = call + "; return"
 	}
-	branch := fmt.Sprintf("if activeMutant == %q { %s };", name, statements)
+	// The line directive lets stack traces and failures name the lines of the sources.
+	branch := fmt.Sprintf("if activeMutant == %q { %s }; /*line %s:%d*/", name, statements, f.file, f.line)
 	return overlay.Patch{File: f.file, Old: f.head, New: f.head + branch}
 }

@@ -4,6 +4,8 @@ package mutants
 var replicationMutants = []Mutant{
 	// In the merge of two trees the older stamp wins.
 	{Name: "older-stamp-wins", In: "symlinktree.Open", Old: "wins: newer", New: "wins: func(a, b Entry) bool { return newer(b, a) }"},
+	// A primary keeps the blocks of its recent log that it has sent.
+	{Name: "sent-blocks-stay", In: "daemon.servedLog.lend", Old: "loan.Bytes, loan.Return", New: "loan.Bytes, func() {}"},
 	// A merge forgets tombstones.
 	{Name: "tombstones-lost",
 		In: "symlinktree.Open", Old: "wins: newer", New: "wins: func(a, b Entry) bool { return !a.IsDeleted() && newer(a, b) }"},

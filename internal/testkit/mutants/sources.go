@@ -19,6 +19,7 @@ type function struct {
 	head      string // from the keyword to the opening brace
 	results   string // "" if it has none
 	body      string // without the braces
+	line      int    // of the opening brace
 }
 
 // sources finds the functions of this module by name. It reads only the packages that are asked for.
@@ -66,7 +67,8 @@ func (s *sources) read(pkg, file string) error {
 	if err != nil {
 		return err
 	}
-	parsed, err := parser.ParseFile(token.NewFileSet(), file, source, parser.SkipObjectResolution)
+	positions := token.NewFileSet()
+	parsed, err := parser.ParseFile(positions, file, source, parser.SkipObjectResolution)
 	if err != nil {
 		return err
 	}
@@ -78,6 +80,7 @@ func (s *sources) read(pkg, file string) error {
 		}
 		begin := decl.Body.Lbrace + 1
 		f := function{file: file, pkg: parsed.Name.Name, head: text(decl.Pos(), begin), body: text(begin, decl.Body.Rbrace)}
+		f.line = positions.Position(decl.Body.Lbrace).Line
 		if results := decl.Type.Results; results != nil {
 			f.results = text(results.Pos(), results.End())
 		}

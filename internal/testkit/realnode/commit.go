@@ -36,8 +36,11 @@ func buildFromHistory(repository, commit, to string) error {
 		return err
 	}
 	defer os.RemoveAll(src)
-	script := `git -C "$0" archive "$1" | tar -x -C "$2" && cd "$2" && go build -trimpath -o "$3/" ./cmd/marsd ./cmd/marsadm && sync "$3"/*`
-	return run("bash", "-o", "pipefail", "-c", script, repository, commit, src, to)
+	// The flags are those of make build, so that both share the compiled libraries.
+	script := `git -C "$0" archive "$1" | tar -x -C "$2"
+		CGO_ENABLED=0 go build -C "$2" -trimpath -o "$3/" ./cmd/marsd ./cmd/marsadm
+		sync "$3"/*`
+	return run("bash", "-o", "pipefail", "-ec", script, repository, commit, src, to)
 }
 
 // buildOnce lets build create the directory dir, unless that exists. Other processes wait meanwhile. dir appears only

@@ -12,12 +12,16 @@ import (
 	"strings"
 	"time"
 
+	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/overlay"
 	"mars/internal/testkit/testutil"
 )
 
 // hangLimit ends a package that hangs, with the stacks of its goroutines. It is long enough for a busy machine.
 const hangLimit = 90 * time.Minute
+
+// allTags includes the tests that README's command leaves out: those of real programs, and those of the linter.
+const allTags = "-tags=e2e,lint"
 
 // These settings of the garbage collector trade memory for processor time. Compiler and linker are short-lived, so
 // they collect garbage only near a limit. Package realnode hides GOGC from marsd.
@@ -34,7 +38,7 @@ const exactPriority = "nice -n -5"
 type report struct {
 	results
 	part               *part
-	reused             bool // the results are those of an earlier run
+	notRun             string // why the part has not run; the results are then those of an earlier run, or empty
 	processor, elapsed time.Duration
 	err                error
 }
@@ -120,7 +124,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 		limit = 24 * time.Hour
 	}
 	// The cache of go test does not know the programs that a test builds. The linters include go vet.
-	goCommand, goTest := []string{"go"}, strings.Fields("test -json -count=1 -vet=off -timeout="+limit.String())
+	goCommand, goTest := []string{"go"}, []string{"test", allTags, "-json", "-count=1", "-vet=off", "-timeout=" + limit.String()}
 	runner := "env " + testMemory
 	var testFlags []string
 	if p.race {
@@ -139,7 +143,7 @@ func (s *suite) commands(p *part, scratch string) (lines [][]string, err error) 
 			return nil, err
 		}
 		goCommand = tc.Go
-		flag, err := tc.WriteExact(scratch, nil)
+		flag, err := mutants.WriteExact(tc, scratch)
 		if err != nil {
 			return nil, err
 		}

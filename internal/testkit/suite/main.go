@@ -1,13 +1,13 @@
 // Command suite runs the tests of a tier in parts. The Makefile calls it from the root of the repository:
 //
-//	go run ./internal/testkit/suite [-parts 'e2e-*,race'] [-time 2h] short|all|soak
+//	go run ./internal/testkit/suite [-parts 'e2e-*,race'] [-since main] [-time 2h] short|all|soak
 //	go run ./internal/testkit/suite -list
 //
 // parts.go has the table of parts. suite prints the processor time of each part beside its budget, and the output of
 // each failed test. It keeps the complete output in .cache/tests. Time never fails a test.
 //
-// The tiers all and soak skip each part that has passed with the same sources. A part fails if it skips a test that no
-// other part runs.
+// The tiers all and soak skip each part that has passed, until a file changes that can affect it (dependencies.go). A part
+// fails if it skips a test that no other part runs.
 package main
 
 import (
@@ -33,6 +33,7 @@ func main() {
 
 func run() error {
 	names := flag.String("parts", "", "run only these parts, also if they have passed: names or patterns, separated by commas")
+	since := flag.String("since", "", "run only the parts that the changes since this commit can affect")
 	limit := flag.Duration("time", time.Hour, "the time budget of the tier soak")
 	list := flag.Bool("list", false, "list the parts, and run nothing")
 	flag.Parse()
@@ -55,6 +56,12 @@ func run() error {
 		return err
 	}
 	s.slots, s.repeat = runtime.NumCPU()+1, tier == testutil.TierShort || *names != ""
+	if *since != "" {
+		s.change, err = readChange(".", *since)
+		if err != nil {
+			return err
+		}
+	}
 	if tier == testutil.TierSoak {
 		s.slots = runtime.NumCPU()
 		return s.soak(chosen, *limit)

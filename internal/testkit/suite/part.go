@@ -45,8 +45,8 @@ type part struct {
 	// time budget, and draws new seeds each time, so it never counts as passed.
 	scenarios int
 
-	// reads lists path prefixes of the documents and of other packages' tests that the part depends on. Each
-	// part depends on all other files.
+	// reads lists path prefixes of files that can affect the part although its Go files do not show that: documents, and
+	// the tests of other packages.
 	reads []string
 }
 

@@ -104,7 +104,7 @@ var shortParts = []part{
 	{name: "sweep", about: "a sample of the crash points, and their mutants", budget: 30 * second,
 		tests: []string{"device/sweep"}, repeated: true},
 	{name: "lint-mutants", about: "mistakes that the linter must find", budget: 10 * second,
-		tests: []string{linter}, env: []string{"GOFLAGS=-tags=lint"}},
+		tests: []string{linter}},
 }
 
 // e2eGroups divides the tests with real programs by feature. The budgets are those of the tier all.
@@ -177,10 +177,11 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 		tests: []string{"cluster/..."}, except: []string{"cluster", sim + "/..."}, reads: manual},
 	{name: "unit-marsadm", about: "long tests of marsadm", budget: 3 * minute, tests: []string{adm}, reads: manual},
 	{name: "vet", about: "go vet itself, which finds a few mistakes that the part lint misses", budget: minute,
-		command: []string{"go", "vet", "./..."}, reads: everything},
+		command: []string{"go", "vet", allTags, "./..."}, reads: everything},
 	{name: "sweep-all", about: "a new and larger sample of the crash points", budget: 2 * minute, tests: []string{"device/sweep"}},
 	{name: "vm", about: "a stock kernel in virtual machines: restart, power cut, handover", budget: 5 * minute,
-		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true},
+		tests: []string{"vmtest"}, except: slices.Concat(ublkOnly, measurements), env: []string{"VMTEST=require"}, alone: true,
+		reads: vmReads},
 })
 
 var (
@@ -189,7 +190,7 @@ var (
 	// withoutUblk has the tests of virtual machines that do not depend on the driver, or need that of NBD.
 	withoutUblk = []string{"vmtest/boot_*", "vmtest:TestPacemaker", "vmtest:TestFromDRBD", "vmtest:TestCSI", "vmtest:TestExpiry",
 		"vmtest:TestFreshFuseDevice", "vmtest:TestMissedFuseUser"}
-	vmReads = []string{"docs/start/FROM-DRBD.md", "cmd/marsd/", "device/internal/ublk/", "e2e/csi/"}
+	vmReads = []string{"docs/start/FROM-DRBD.md", "cmd/marsd/", "cluster/controller/poolstore/", "device/internal/ublk/", "e2e/csi/"}
 )
 
 var soakParts = slices.Concat([]part{

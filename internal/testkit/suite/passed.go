@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -26,13 +26,9 @@ func (s *suite) digest(p *part) (string, error) {
 	for _, name := range settings {
 		fmt.Fprintln(sum, name, os.Getenv(name))
 	}
-	tested := map[string]bool{}
-	for _, t := range s.catalog {
-		tested[t.dir] = tested[t.dir] || p.selects(t)
-	}
+	needed := s.references.dependenciesOf(p, s.catalog)
 	for _, name := range files {
-		optional := strings.HasSuffix(name, ".md") || strings.HasSuffix(name, "_test.go") || path.Dir(name) == ownDir
-		if optional && !tested[path.Dir(name)] && !slices.ContainsFunc(p.reads, func(r string) bool { return strings.HasPrefix(name, r) }) {
+		if !needed.include(name) {
 			continue
 		}
 		content, err := os.ReadFile(filepath.Join(s.root, name))
@@ -44,9 +40,6 @@ func (s *suite) digest(p *part) (string, error) {
 	}
 	return fmt.Sprintf("%x\n", sum.Sum(nil)), nil
 }
-
-// ownDir is the directory of this command. A change of one part in it does not concern the other parts.
-const ownDir = "internal/testkit/suite"
 
 // hasPassed reports whether the last run of the part has passed with the present sources.
 func (s *suite) hasPassed(p *part) bool {
@@ -64,4 +57,34 @@ func (s *suite) notePassed(p *part, began string) error {
 		return err
 	}
 	return os.WriteFile(s.file(p, ".passed"), []byte(began), 0o644)
+}
+
+// change is the difference between the working tree and a commit that has passed all parts.
+type change struct {
+	since string
+	files []string
+}
+
+// readChange asks git for the files that differ from a commit. These include deleted and untracked ones.
+func readChange(root, since string) (*change, error) {
+	c := &change{since: since}
+	for _, args := range [][]string{
+		{"diff", "-z", "--name-only", "--no-renames", "--end-of-options", since, "--"},
+		{"ls-files", "-z", "--others", "--exclude-standard"},
+	} {
+		git := exec.Command("git", args...)
+		git.Dir = root
+		git.Stderr = os.Stderr
+		out, err := git.Output()
+		if err != nil {
+			return nil, fmt.Errorf("find the changes since %s: %w", since, err)
+		}
+		c.files = append(c.files, strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 })...)
+	}
+	return c, nil
+}
+
+// isUnaffected reports whether the suite has a change, and none of its files can affect the part.
+func (s *suite) isUnaffected(p *part) bool {
+	return s.change != nil && !slices.ContainsFunc(s.change.files, s.references.dependenciesOf(p, s.catalog).include)
 }

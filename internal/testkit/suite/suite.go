@@ -13,17 +13,22 @@ import (
 
 // suite runs parts in one repository.
 type suite struct {
-	root    string
-	parts   []part // of all tiers
-	catalog catalog
-	out     io.Writer
+	root       string
+	parts      []part // of all tiers
+	catalog    catalog
+	references references
+	out        io.Writer
 
-	slots  int  // number of parts that run at the same time
-	repeat bool // also run the parts that have passed
+	slots  int     // number of parts that run at the same time
+	repeat bool    // also run the parts that have passed
+	change *change // if not nil, only the parts that it can affect run
 
 	began   time.Time
 	reports []report
 }
+
+// ownDir is the directory of this command.
+const ownDir = "internal/testkit/suite"
 
 // cacheDir holds the log of each part, and the digest with which the part has passed.
 const cacheDir = ".cache/tests"
@@ -41,7 +46,11 @@ func newSuite(root string, table []part, out io.Writer) (*suite, error) {
 	if faults := checkTable(table, c); faults != nil {
 		return nil, fmt.Errorf("correct the table in %s/parts.go:\n%s", ownDir, strings.Join(faults, "\n"))
 	}
-	s := &suite{root: root, parts: table, catalog: c, out: out, slots: 1, began: time.Now()}
+	refs, err := readReferences(root, files)
+	if err != nil {
+		return nil, err
+	}
+	s := &suite{root: root, parts: table, catalog: c, references: refs, out: out, slots: 1, began: time.Now()}
 	return s, os.MkdirAll(filepath.Join(root, cacheDir), 0o755)
 }
 
@@ -95,14 +104,18 @@ func planSoak(pending []*part, limit time.Duration) (fixed, timed, postponed []*
 	return fixed, timed, postponed
 }
 
-// pending returns the parts that have to run. It reports the others with their earlier results.
+// pending returns the parts that have to run. It reports the others, with their earlier results if they have some.
 func (s *suite) pending(chosen []part) (pending []*part) {
 	for i := range chosen {
-		r := report{part: &chosen[i], reused: true}
-		if !s.repeat && s.hasPassed(r.part) && s.judge(&r) == nil {
-			s.add(r)
-		} else {
-			pending = append(pending, r.part)
+		p := &chosen[i]
+		earlier := report{part: p, notRun: "passed before with these sources"}
+		switch {
+		case !s.repeat && s.hasPassed(p) && s.judge(&earlier) == nil:
+			s.add(earlier)
+		case s.isUnaffected(p):
+			s.add(report{part: p, notRun: "no change since " + s.change.since + " affects it"})
+		default:
+			pending = append(pending, p)
 		}
 	}
 	return pending

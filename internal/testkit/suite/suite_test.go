@@ -14,10 +14,9 @@ import (
 
 // TestEachTestHasAPart checks the real table against the real tests, so that plain go test checks it, too.
 func TestEachTestHasAPart(t *testing.T) {
-	const root = "../../.."
-	files, err := sourceFiles(root)
+	files, err := sourceFiles(repository)
 	must(t, err)
-	c, err := readCatalog(root, files)
+	c, err := readCatalog(repository, files)
 	must(t, err)
 	if _, found := c.find(ownDir, t.Name()); !found {
 		t.Fatal("the catalog lacks this test")
@@ -135,7 +134,7 @@ func (m sample) run(table ...part) (ran []string, output string, err error) {
 	must(m.t, err)
 	err = s.test(chosen)
 	for _, r := range s.reports {
-		if !r.reused {
+		if r.notRun == "" {
 			ran = append(ran, r.part.name)
 		}
 	}
@@ -159,8 +158,9 @@ func TestPartsAreResumed(t *testing.T) {
 		{"after a failure", func() {}, "b", "1 passed, 1 failed", true},
 		{"repaired test", func() { m.setTest("b", "") }, "b", "over budget", false},
 		{"no change", func() {}, "", "2 passed, 0 failed", false},
-		{"changed document", func() { m.write("docs/X.md", "x") }, "b", "passed before", false},
-		{"changed product", func() { m.write("a/a.go", "package a\nvar _ = undefinedName\n") }, "a b", "undefinedName", true},
+		{"changed document", func() { m.write("docs/X.md", "x") }, "b", "affects them: PARTS=a\n", false},
+		{"changed module", func() { m.write("go.mod", "module mars\n\n") }, "a b", "2 passed, 0 failed", false},
+		{"changed product", func() { m.write("a/a.go", "package a\nvar _ = undefinedName\n") }, "a", "undefinedName", true},
 	} {
 		step.change()
 		ran, out, err := m.run(partA, partB)

@@ -36,8 +36,8 @@ func (s *suite) add(r report) {
 	if r.allSkipped() {
 		result = "skip"
 	}
-	if r.reused {
-		fmt.Fprintf(s.out, row, p.name, result, tests, "-", "-", "-", " passed before with these sources")
+	if r.notRun != "" {
+		fmt.Fprintf(s.out, row, p.name, "-", tests, "-", "-", "-", " not run: "+r.notRun)
 		return
 	}
 	if r.err != nil {
@@ -58,13 +58,13 @@ func (s *suite) add(r report) {
 	fmt.Fprintf(s.out, row, p.name, result, tests, minutes(r.processor), minutes(r.elapsed), budget, note)
 }
 
-// summarise prints the totals, the slowest tests, and the tests for which the machine lacks something. It returns an
-// error that names the failed parts.
+// summarise prints the totals, the slowest tests, the tests for which the machine lacks something, and the parts that
+// have not run. It returns an error that names the failed parts.
 func (s *suite) summarise() error {
 	var processor time.Duration
 	var passed []outcome
 	var failed int
-	var lacking, failedParts []string
+	var lacking, failedParts, notRun []string
 	for _, r := range s.reports {
 		processor = processor + r.processor
 		passed = append(passed, r.passed...)
@@ -78,12 +78,18 @@ func (s *suite) summarise() error {
 		if r.err != nil {
 			failedParts = append(failedParts, r.part.name)
 		}
+		if r.notRun != "" {
+			notRun = append(notRun, r.part.name)
+		}
 	}
 	fmt.Fprintf(s.out, row, "all", "", len(passed)+failed, minutes(processor), minutes(time.Since(s.began)), "", "")
 	s.printSlowest(passed)
 	lacking = slices.Compact(slices.Sorted(slices.Values(lacking)))
 	if len(lacking) > 0 {
 		fmt.Fprintf(s.out, "\nSkipped on this machine:\n%s", strings.Join(lacking, ""))
+	}
+	if notRun != nil {
+		fmt.Fprintf(s.out, "\nNot run, because no change affects them: PARTS=%s\n", strings.Join(notRun, ","))
 	}
 	s.printFailed()
 	fmt.Fprintf(s.out, "\n%d passed, %d failed, %d skipped\n", len(passed), failed, len(lacking))
