@@ -141,7 +141,7 @@ func tail(s string, n int) string { return s[max(0, len(s)-n):] }
 
 func (n *testNode) edit(f func(tr *symlinktree.Tree) error) {
 	n.t.Helper()
-	tr, err := symlinktree.Open(n.cfg.Root, symlinktree.Options{FS: n.files, Node: n.name})
+	tr, err := symlinktree.Open(n.cfg.Root, symlinktree.Options{FS: n.files, Node: n.name, Lazy: true})
 	if err == nil {
 		err = f(tr)
 	}

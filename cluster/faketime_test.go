@@ -56,7 +56,9 @@ func (n *testNode) inMemory(network *faultnet.Network, ip string) {
 	var exports sync.Map // resource -> address
 	n.cfg.Network.Listen, n.cfg.Network.ListenPacket, n.cfg.Network.Dial = host.Listen, host.ListenPacket, host.Dial
 	n.files = eventfs.New()
-	n.cfg.FS, n.cfg.TreePoll = n.files, 50*time.Millisecond // a test's own file layer may have no events
+	n.cfg.FS, n.cfg.TreePoll = n.files, 200*time.Millisecond // a test's own file layer may have no events
+	// Waiting costs nothing in fake time, but each heartbeat and scan does.
+	n.cfg.Heartbeat, n.cfg.Scan = 250*time.Millisecond, 500*time.Millisecond
 	n.cfg.OpenExport = func(cfg device.ExportConfig) (export.Exported, error) {
 		resource := cfg.Resource
 		l, err := host.Listen("", ip+":0")

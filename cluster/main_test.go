@@ -8,6 +8,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testutil.CollectGarbageRarely()
+	testutil.ExchangeKeysCheaply()
 	testutil.ParallelTests(4)
 	m.Run()
 }

@@ -87,14 +87,18 @@ func testSlowPromotion(t *testing.T) {
 }
 
 // Both members are designated while the connection is cut. At no time both serve the device, and after the cut one of
-// them does.
-func TestDesignationsDuringCut(t *testing.T) { fakeTime(t, testDesignationsDuringCut) }
+// them does. That also holds if heartbeats are too rare to show the cut within FirstContact.
+func TestDesignationsDuringCut(t *testing.T) {
+	for _, heartbeat := range []time.Duration{50 * time.Millisecond, 400 * time.Millisecond} {
+		runInFakeTime(t, heartbeat.String(), func(t *testing.T) { testDesignationsDuringCut(t, heartbeat) })
+	}
+}
 
-func testDesignationsDuringCut(t *testing.T) {
+func testDesignationsDuringCut(t *testing.T, heartbeat time.Duration) {
 	line := faultnet.NewFaults(1)
 	a, b := pairWithoutPrimary(t, func(a, b *testNode) {
 		for _, n := range []*testNode{a, b} {
-			n.cfg.Gossip, n.cfg.AliveWindow = false, time.Minute
+			n.cfg.Gossip, n.cfg.Heartbeat, n.cfg.AliveWindow = false, heartbeat, time.Minute
 			dial := n.cfg.Network.Dial
 			n.cfg.Network.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				c, err := dial(ctx, network, addr)
@@ -111,7 +115,8 @@ func testDesignationsDuringCut(t *testing.T) {
 	b.put("resource-r0/primary", "b")
 	for begin := time.Now(); time.Since(begin) < 4*a.cfg.FirstContact; time.Sleep(10 * time.Millisecond) {
 		if serves(a) && serves(b) {
-			t.Fatal("both serve the device")
+			t.Error("both serve the device") // the nodes stop only after the cut
+			break
 		}
 	}
 	line.SetRead(faultnet.Link{})

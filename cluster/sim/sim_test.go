@@ -37,8 +37,7 @@ func TestMain(m *testing.M) {
 		}
 		runtime.GOMAXPROCS(1)
 	}
-	// Key exchanges other than X25519, and garbage collection, would take half of the time.
-	os.Setenv("GODEBUG", "tlsmlkem=0,tlsdemote256ecc=0")
+	testutil.ExchangeKeysCheaply()
 	testutil.CollectGarbageRarely()
 	dir, err := os.MkdirTemp("", "sim")
 	if err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"os"
 	"path"
 	"path/filepath"
@@ -13,7 +14,7 @@ import (
 
 // packageReference matches the import path of a package of this module. A test that builds a program names its package in
 // the same way, so imports and built programs need no separate rules.
-var packageReference = regexp.MustCompile(`["\s]` + module + `([\w/]+)`)
+var packageReference = regexp.MustCompile(module + `([\w/]+)`)
 
 // dataReference matches the path with which a test reads the test data of another package.
 var dataReference = regexp.MustCompile(`(\w+)(?:/|", ")testdata\b`)
@@ -40,11 +41,11 @@ func readReferences(root string, files []string) (references, error) {
 			return nil, err
 		}
 		dir, _, _ := strings.Cut(path.Dir(name), "/testdata") // the programs in test data are built by the tests
-		r[dir] = append(r[dir], goFile{
-			isTest:   strings.HasSuffix(name, "_test.go") || dir != path.Dir(name),
-			packages: captures(packageReference, text),
-			data:     captures(dataReference, text),
-		})
+		f := goFile{isTest: strings.HasSuffix(name, "_test.go") || dir != path.Dir(name), packages: captures(packageReference, text)}
+		if bytes.Contains(text, []byte("testdata")) { // the pattern alone takes seconds for all files
+			f.data = captures(dataReference, text)
+		}
+		r[dir] = append(r[dir], f)
 	}
 	return r, nil
 }
