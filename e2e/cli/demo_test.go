@@ -109,7 +109,7 @@ func keepDemo(t *testing.T, options []string, wanted ...string) string {
 	if err != nil || !strings.Contains(text, passed) {
 		t.Fatalf("marsd demo: %v\n%s", err, text)
 	}
-	for _, want := range append(wanted, "e2fsck -fn: the filesystem on beta is clean", "all 64.0 MiB are equal") {
+	for _, want := range append(wanted, "e2fsck -fn: the filesystem on beta is clean", "all 64 MiB are equal") {
 		if !strings.Contains(text, want) {
 			t.Errorf("the output of the demo lacks %q\n%s", want, text)
 		}

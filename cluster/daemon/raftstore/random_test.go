@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"mars/cluster/model/failover"
 	"mars/internal/sys/wait"
 	"mars/internal/testkit/crashfs"
 	"mars/internal/testkit/faultnet"
@@ -165,12 +166,34 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
-// In about a tenth of the runs of this seed, the leader waits for its disk while it adds a voter. It must not send the
-// snapshot without that voter again and again.
-func TestVoterJoinsBusyLeader(t *testing.T) {
-	for range testutil.ByTier(1, 30, 100) {
-		playRandomFaults(t, 1799167102882415297)
+// The runs of these seeds have once not ended. A seed repeats only the first faults, so they rarely meet the cause again,
+// which TestVoterJoinsBusyLeader scripts.
+func TestFaultySeeds(t *testing.T) {
+	testutil.Long(t)
+	for _, seed := range []uint64{1799100861066142285, 1799167102882415297} {
+		for range testutil.ByTier(0, 3, 100) {
+			playRandomFaults(t, seed)
+		}
 	}
+}
+
+// A leader adds voters while it waits for its disk. It must not send them its snapshot without them again and again.
+func TestVoterJoinsBusyLeader(t *testing.T) {
+	inWorld(t, 1, 5, newOracle().client, func(w *world) {
+		// The followers confirm a change when the leader is already writing the next calls.
+		leader := w.quorum().Leader
+		for _, voter := range w.group.Nodes {
+			if voter == leader {
+				w.slowDown(voter, 10*tick)
+			} else {
+				w.slowDown(voter, 15*tick)
+			}
+		}
+		w.group.Nodes, w.group.Founders = w.names, nil
+		w.await("all nodes vote", func() bool {
+			return w.Failed() || len(failover.VoterOf(w, "e").Members) == len(w.names)
+		})
+	})
 }
 
 // playRandomFaults disturbs a group, and checks the answers to its clients.
@@ -261,6 +284,7 @@ var voterMutants = mutants.Group{
 		{Name: "no sync", In: "raftstore.store.write", Old: "s.files[file].Datasync()", New: "nil"},
 		{Name: "early answers", In: "raftstore.voter.save", Old: "done := make(chan error, 1)", New: "OLD; v.send(b.held)"},
 		{Name: "early leader", In: "raftstore.voter.step", Old: "kind == pb.MsgVoteResp", New: "false"},
+		{Name: "early snapshots", In: "raftstore.isEarlySnapshot", New: "return false", Run: "^TestVoterJoinsBusyLeader"},
 		{Name: "restored store", In: "raftstore.voter.meet", Old: "d.Serials[v.id] > v.serials[v.id]", New: "false"},
 	},
 }

@@ -229,12 +229,13 @@ func (s *Sampler) Judge() {
 			}
 		}
 		restarts := x.Phase == "killed" || x.Phase == "start again"
-		shortest := x.Before.Logs
-		if restarts {
-			shortest -= logrecord.MaxTotal // marsd removes the zeroes at the end of an unfinished record
+		shortest, longest := x.Before.Logs, max(x.After.Logs, x.After.files)
+		if restarts { // marsd removes an unfinished record, before or after the sample
+			shortest -= logrecord.MaxTotal
+			longest = max(longest, x.Before.files)
 		}
-		within("occupied-size", shortest, max(x.After.Logs, x.After.files))
-		within("fetch-pos", shortest, max(x.After.Logs, x.After.files))
+		within("occupied-size", shortest, longest)
+		within("fetch-pos", shortest, longest)
 		within("fetch-size", shortest, x.After.Primary)
 		within("replay-pos", 0, x.Num("fetch-pos"))
 		within("fetch-rest", x.Num("fetch-size")-x.Num("fetch-pos"), x.Num("fetch-size")-x.Num("fetch-pos"))

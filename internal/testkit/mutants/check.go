@@ -19,7 +19,7 @@ type Group struct {
 	Run string
 	// Flags are further flags of the test program.
 	Flags []string
-	// LongForms runs the tests as make test-all does. Otherwise their short forms must be enough.
+	// LongForms also runs the tests as make test-all does, for a mutant that their short forms miss.
 	LongForms bool
 	// Needs skips the group where its tests cannot run, or take too long.
 	Needs func(t *testing.T)
@@ -43,45 +43,60 @@ func Check(t *testing.T, groups ...Group) {
 	}
 	program := build(t, patches)
 	for _, g := range groups {
-		passed := map[string]bool{} // the patterns whose tests have passed without a mutant
+		c := checker{Group: g, program: program, passed: map[trial]bool{}}
 		for _, m := range g.Mutants {
 			t.Run(m.Name, func(t *testing.T) {
 				if g.Needs != nil {
 					g.Needs(t)
 				}
-				pattern := cmp.Or(m.Run, g.Run)
-				if !passed[pattern] {
-					if out, err := g.run(t, program, pattern, ""); err != nil {
-						t.Fatalf("without a mutant: %v\n%s", err, out)
-					}
-					passed[pattern] = true
-				}
-				g.detect(t, program, pattern, m)
+				c.detect(t, m)
 			})
 		}
 	}
 }
 
-// detect fails unless a test fails with the mutant.
-func (g Group) detect(t *testing.T, program, pattern string, m Mutant) {
-	out, err := g.run(t, program, pattern, m.Name)
-	if !bytes.Contains(out, []byte("--- FAIL")) {
-		t.Errorf("no test notices the mutant: %v\n%s", err, out)
-	}
-	if bytes.Contains(out, []byte("panic:")) && !m.Panics {
-		t.Errorf("the mutant panics:\n%s", out)
-	}
+// trial is a choice of tests, and the tier in which they run.
+type trial struct {
+	pattern string
+	tier    testutil.Tier
 }
 
-// run runs the tests that match pattern until the first failure.
-func (g Group) run(t *testing.T, program, pattern, mutant string) (output []byte, err error) {
-	tier := testutil.TierShort
-	if g.LongForms {
-		tier = testutil.TierAll
+// checker runs the mutants of a group.
+type checker struct {
+	Group
+	program string
+	passed  map[trial]bool // without a mutant
+}
+
+// detect fails unless a trial fails with the mutant, and passes without it. The short forms run first, because they
+// notice most mutants in a fraction of the time.
+func (c checker) detect(t *testing.T, m Mutant) {
+	tests := trial{pattern: cmp.Or(m.Run, c.Run), tier: testutil.TierShort}
+	out, err := c.run(t, tests, m.Name)
+	if err == nil && c.LongForms {
+		tests.tier = testutil.TierAll
+		out, err = c.run(t, tests, m.Name)
 	}
-	flags := []string{"-test.run=" + pattern, "-test.failfast", "-test.timeout=" + timeLeft(t).String()}
-	cmd := exec.Command(program, append(flags, g.Flags...)...)
-	cmd.Env = append(os.Environ(), selector+"="+mutant, "MARS_TESTS="+tier.String(), "MARS_SEED=1", "MARS_SOAK=")
+	if !bytes.Contains(out, []byte("--- FAIL")) {
+		t.Fatalf("no test notices the mutant: %v\n%s", err, out)
+	}
+	if bytes.Contains(out, []byte("panic:")) && !m.Panics {
+		t.Fatalf("the mutant panics:\n%s", out)
+	}
+	if c.passed[tests] {
+		return
+	}
+	if out, err := c.run(t, tests, ""); err != nil {
+		t.Fatalf("without a mutant: %v\n%s", err, out)
+	}
+	c.passed[tests] = true
+}
+
+// run runs the tests until the first failure.
+func (c checker) run(t *testing.T, tests trial, mutant string) (output []byte, err error) {
+	flags := []string{"-test.run=" + tests.pattern, "-test.failfast", "-test.timeout=" + timeLeft(t).String()}
+	cmd := exec.Command(c.program, append(flags, c.Flags...)...)
+	cmd.Env = append(os.Environ(), selector+"="+mutant, "MARS_TESTS="+tests.tier.String(), "MARS_SEED=1", "MARS_SOAK=")
 	return cmd.CombinedOutput()
 }
 
