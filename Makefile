@@ -100,13 +100,13 @@ SINCE ?=
 TIME  ?= 1h
 SUITE := $(GO) run ./internal/testkit/suite
 
-test: deps compile ## for every change, in 9 minutes, with the same result each time
+test: deps compile ## for every change, with the same result each time
 	@$(SUITE) -parts '$(PARTS)' short
 
 test-all soak: MORE = chromium btrfs-progs postgresql samba smbclient libvirt-daemon libvirt-clients qemu-system-x86 openssl procps strace \
   $(if $(wildcard /usr/sbin/sendmail),,dma)
 
-test-all: deps compile ## for a change of the data path, of handover or of failover, in 100 to 150 minutes; it skips the parts that have passed
+test-all: deps compile ## for a change of the data path, of handover or of failover; it repeats only the parts that a change can affect
 	@$(SUITE) -parts '$(PARTS)' -since '$(SINCE)' all
 
 soak: deps compile ## bulk seeds, long runs with the race detector, all virtual machines and Kubernetes, for TIME

@@ -1,5 +1,5 @@
 // Package vmtest runs marsd on a stock Debian kernel in virtual machines, with a real
-// /dev/nbd below /dev/mars, real file systems, and a power switch.
+// /dev/nbd below /dev/mars, real file systems, and a power switch. Its files have the build tag e2e.
 //
 // The lab (lab_test.go, image_test.go) fetches the kernel, QEMU and a few tools as plain
 // packages into a cache directory; nothing is installed, and no root rights are needed.
@@ -33,6 +33,7 @@
 //   - VMTEST_CPU and VMTEST_CORES are the model and the number of the emulated processors.
 //   - VMTEST_KERNEL is the meta package of the kernel, as linux-image-cloud-amd64; else Linux 6.12
 //     where apt offers it, and the default kernel of this Debian where not. It can also be the
-//     absolute path of a directory into which the packages of a kernel were unpacked.
+//     absolute path of a directory into which the packages of a kernel were unpacked. The tests of
+//     partitions, online growth and several queues of ublk need Linux 7.0 or newer, and two cores.
 //   - VMTEST_LAB is the cache directory, else mars-vmtest in the user's.
 package vmtest

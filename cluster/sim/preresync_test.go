@@ -39,7 +39,8 @@ var preResyncSnapshotStories = map[string]string{
 	"device has grown": lagsBehind + copiesSome + "a: resize r 96K --force;write r 20 1;sleep 1s;" + losesSource + seesSplit,
 	"two volumes":      "must a: add-volume r wal /dev/wal 68K;must b: add-volume r wal /dev/wal;sleep 3s;" + lagsBehind + "write r.wal 0 2;" + copiesSome + losesSource + seesSplit,
 	"no space": lagsBehind + "a: set-resource-traffic-limit r sync 1;must b: invalidate r;b: pause-sync r;" +
-		"fill-snapshots b;write r 0 18;finds b kept-state-lost;stop a;refuse b: failover r --force",
+		"fill-snapshots b;write r 0 18;finds b kept-state-full;must b: resume-sync r --yes;finds b kept-state-lost;" +
+		"stop a;refuse b: failover r --force",
 	"disk exchanged": lagsBehind + copiesSome + "stop b;exchange-disk b;boot b;sleep 2s;a: set-resource-traffic-limit r sync 1;" +
 		"must b: invalidate r --full;finds b kept-state-lost",
 	"sync ends": "b: snapshot r s;" + lagsBehind + copiesSome,

@@ -20,9 +20,12 @@ const FailoverLinksDelay = 2 * time.Second
 // designationAge tells how long this node has known the present designation. It is recent while the other links of a
 // failover can follow it, and settled after FirstContact. The worker is woken when either changes.
 func (w *Worker) designationAge(s *symlinktree.Snapshot) (recent, settled bool) {
-	recentFor := min(FailoverLinksDelay, w.cfg.FirstContact)
-	// A member that was cut off before the designation must count as unreachable by then.
-	settlesAfter := max(w.cfg.FirstContact, peers.SilentBeats*w.cfg.Heartbeat)
+	settlesAfter := w.cfg.FirstContact
+	recentFor := min(FailoverLinksDelay, settlesAfter)
+	if settlesAfter > 0 {
+		// A member that was cut off before the designation must count as unreachable by then.
+		settlesAfter = max(settlesAfter, peers.SilentBeats*w.cfg.Heartbeat)
+	}
 	if e := schema.Primary.Of(w.Res).Read(s); e.Stamp != w.designation.stamp {
 		w.designation = designation{e.Stamp, time.Now()}
 		time.AfterFunc(recentFor, w.Wake)

@@ -24,15 +24,15 @@ func TestDependenciesOfRealParts(t *testing.T) {
 	must(t, err)
 	refs, err := readReferences(repository, files)
 	must(t, err)
-	watched := []string{"e2e-roles", "e2e-manuals", "e2e-csi", "sim-rounds", "sim-mutants", "unit-device", "vm"}
+	watched := []string{"e2e-roles", "e2e-manuals", "e2e-csi", "sim-files", "sim-mutants", "unit-device", "vm"}
 	for file, want := range map[string][]string{
 		"go.mod":                                 watched,
 		"logfile/writer.go":                      watched,
-		"cluster/plan/deleted.go":                {"e2e-roles", "e2e-manuals", "e2e-csi", "sim-rounds", "sim-mutants", "vm"},
+		"cluster/plan/deleted.go":                {"e2e-roles", "e2e-manuals", "e2e-csi", "sim-files", "sim-mutants", "vm"},
 		"cmd/internal/web/page.go":               {"e2e-roles", "e2e-manuals", "e2e-csi", "vm"},
 		"cmd/marscsi/main.go":                    {"e2e-csi", "vm"},
-		"cluster/sim/sim_test.go":                {"sim-rounds", "sim-mutants"},
-		"cluster/sim/testdata/scenarios/new.txt": {"sim-rounds", "sim-mutants"},
+		"cluster/sim/sim_test.go":                {"sim-files", "sim-mutants"},
+		"cluster/sim/testdata/scenarios/new.txt": {"sim-files", "sim-mutants"},
 		"symlinktree/testdata/kernel/new.list":   {"e2e-roles"},
 		"docs/start/TRY.md":                      {"e2e-roles", "e2e-manuals", "e2e-csi"},
 		"logfile/writer_test.go":                 nil,

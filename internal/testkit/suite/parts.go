@@ -150,6 +150,10 @@ func e2eParts(change func(p *part)) []part {
 }
 
 var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
+	{name: "sim-rounds-1", about: "half of the seeds with several rounds, with volumes, and with all commands",
+		budget: minute + 30*second, tests: seeds[1:], exact: true, share: "0/2"},
+	{name: "sim-rounds-2", about: "the other half of these seeds",
+		budget: minute + 30*second, tests: seeds[1:], exact: true, share: "1/2"},
 	{name: "sim-seeds-1", about: "half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "0/2"},
 	{name: "unit-nodes", about: "long tests and mutants of nodes", budget: 3 * minute,
@@ -157,8 +161,6 @@ var longParts = slices.Concat(e2eParts(func(*part) {}), []part{
 	{name: "unit-past", about: "the same for verify and the past", budget: 3 * minute, tests: verifyAndPITR, reads: manual},
 	{name: "sim-seeds-2", about: "the other half of the recorded seeds, then new ones", budget: 2*minute + 30*second,
 		tests: seeds[:1], exact: true, share: "1/2"},
-	{name: "sim-rounds", about: "seeds with several rounds, with volumes, and with all commands", budget: 3 * minute,
-		tests: seeds[1:], exact: true},
 	{name: "race-features", about: "the goroutines of further features, with the race detector", budget: 2 * minute,
 		tests: concurrentFeatures, race: true, onlyShort: true},
 	{name: "sim-stories", about: "the schedules that have found a fault, in three variants", budget: 2*minute + 30*second,
