@@ -89,7 +89,7 @@ func testSlowPromotion(t *testing.T) {
 // Both members are designated while the connection is cut. At no time both serve the device, and after the cut one of
 // them does. That also holds if heartbeats are too rare to show the cut within FirstContact.
 func TestDesignationsDuringCut(t *testing.T) {
-	for _, heartbeat := range []time.Duration{50 * time.Millisecond, 400 * time.Millisecond} {
+	for _, heartbeat := range []time.Duration{time.Second, 2 * time.Second} {
 		runInFakeTime(t, heartbeat.String(), func(t *testing.T) { testDesignationsDuringCut(t, heartbeat) })
 	}
 }
@@ -99,6 +99,7 @@ func testDesignationsDuringCut(t *testing.T, heartbeat time.Duration) {
 	a, b := pairWithoutPrimary(t, func(a, b *testNode) {
 		for _, n := range []*testNode{a, b} {
 			n.cfg.Gossip, n.cfg.Heartbeat, n.cfg.AliveWindow = false, heartbeat, time.Minute
+			n.cfg.FirstContact = DefaultConfig("", "").FirstContact
 			dial := n.cfg.Network.Dial
 			n.cfg.Network.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				c, err := dial(ctx, network, addr)

@@ -53,7 +53,7 @@ func (p *peer) heardWithin(age time.Duration) bool {
 // sendsHeartbeats reports whether a node is a peer whose heartbeats arrive.
 func (s *Set) sendsHeartbeats(name string) bool {
 	p := s.get(name)
-	return p != nil && p.heardWithin(SilentBeats*s.cfg.Heartbeat)
+	return p != nil && p.heardWithin(silentBeats*s.cfg.Heartbeat)
 }
 
 // Alive returns which peers have fresh contact. Only the monotonic clock of this node counts, so wrong clocks do not
@@ -72,8 +72,8 @@ func (s *Set) Awaited(alive map[string]bool, settled bool) map[string]bool {
 	return out
 }
 
-// SilentBeats is the number of missed heartbeats after which a peer counts as unreachable.
-const SilentBeats = 3
+// silentBeats is the number of missed heartbeats after which a peer counts as unreachable.
+const silentBeats = 3
 
 // FirstContactDone reports whether this node has exchanged trees with every member since it started, or need not wait
 // any longer. A node that was down during a failover must not serve its device before it can know of that. One refused

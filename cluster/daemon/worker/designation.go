@@ -3,7 +3,6 @@ package worker
 import (
 	"time"
 
-	"mars/cluster/daemon/peers"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -18,14 +17,13 @@ type designation struct {
 const FailoverLinksDelay = 2 * time.Second
 
 // designationAge tells how long this node has known the present designation. It is recent while the other links of a
-// failover can follow it, and settled after FirstContact. The worker is woken when either changes.
+// failover can follow it. It is settled when a member that was cut off before it counts as unreachable. The worker is
+// woken when either changes.
 func (w *Worker) designationAge(s *symlinktree.Snapshot) (recent, settled bool) {
-	settlesAfter := w.cfg.FirstContact
-	recentFor := min(FailoverLinksDelay, settlesAfter)
-	if settlesAfter > 0 {
-		// A member that was cut off before the designation must count as unreachable by then.
-		settlesAfter = max(settlesAfter, peers.SilentBeats*w.cfg.Heartbeat)
-	}
+	recentFor := min(FailoverLinksDelay, w.cfg.FirstContact)
+	// FirstContact is long enough with a heartbeat each second. Rarer heartbeats show a cut later.
+	stretch := max(1, w.cfg.Heartbeat.Seconds())
+	settlesAfter := time.Duration(stretch * float64(w.cfg.FirstContact))
 	if e := schema.Primary.Of(w.Res).Read(s); e.Stamp != w.designation.stamp {
 		w.designation = designation{e.Stamp, time.Now()}
 		time.AfterFunc(recentFor, w.Wake)

@@ -19,6 +19,9 @@ var packageReference = regexp.MustCompile(module + `([\w/]+)`)
 // dataReference matches the path with which a test reads the test data of another package.
 var dataReference = regexp.MustCompile(`(\w+)(?:/|", ")testdata\b`)
 
+// commandFiles decide the command line of each part.
+var commandFiles = []string{ownDir + "/execute.go", ownDir + "/part.go"}
+
 // references has the Go files of the repository by their directories.
 type references map[string][]goFile
 
@@ -77,6 +80,9 @@ func (r references) dependenciesOf(p *part, c catalog) dependencies {
 	for dir := range d.tested {
 		d.follow(r, dir)
 	}
+	if p.exact {
+		d.follow(r, "internal/testkit/mutants") // see mutants.WriteExact
+	}
 	return d
 }
 
@@ -107,7 +113,7 @@ func (d dependencies) isRead(file string) bool {
 func (d dependencies) include(file string) bool {
 	owner, _, isData := strings.Cut(file, "/testdata/")
 	switch {
-	case d.isRead(file):
+	case d.isRead(file), slices.Contains(commandFiles, file):
 		return true
 	case isData:
 		return d.tested[owner] || d.data[path.Base(owner)]

@@ -27,6 +27,8 @@ func TestDependenciesOfRealParts(t *testing.T) {
 	watched := []string{"e2e-roles", "e2e-manuals", "e2e-csi", "sim-files", "sim-mutants", "unit-device", "vm"}
 	for file, want := range map[string][]string{
 		"go.mod":                                 watched,
+		"internal/testkit/suite/execute.go":      watched,
+		"internal/testkit/mutants/product.go":    watched,
 		"logfile/writer.go":                      watched,
 		"cluster/plan/deleted.go":                {"e2e-roles", "e2e-manuals", "e2e-csi", "sim-files", "sim-mutants", "vm"},
 		"cmd/internal/web/page.go":               {"e2e-roles", "e2e-manuals", "e2e-csi", "vm"},
@@ -51,9 +53,10 @@ func TestChangeSinceCommit(t *testing.T) {
 	t.Parallel()
 	git := testutil.Program(t, "git")
 	for want, edit := range map[string]func(m sample){
-		"":  func(sample) {},
-		"a": func(m sample) { m.write("a/untracked.go", "package a\n") },
-		"b": func(m sample) { m.setTest("b", "t.Log()") },
+		"":    func(sample) {},
+		"a":   func(m sample) { m.write("a/untracked.go", "package a\n") },
+		"b":   func(m sample) { m.setTest("b", "t.Log()") },
+		"a b": func(m sample) { m.write(ownDir+"/parts.go", "package main\n") },
 	} {
 		m := newSample(t)
 		m.write(".gitignore", ".cache\n")
@@ -68,7 +71,9 @@ func TestChangeSinceCommit(t *testing.T) {
 		must(t, err)
 		s.change, err = readChange(m.root, "HEAD")
 		must(t, err)
-		if got := names(s.pending(s.parts)...); got != want || !strings.Contains(out.String(), "no change since HEAD affects it") {
+		pending := s.pending(s.parts)
+		skipped := strings.Count(out.String(), "no change since HEAD affects it")
+		if got := names(pending...); got != want || len(pending)+skipped != len(s.parts) {
 			t.Errorf("the parts %q run, want %q\n%s", got, want, &out)
 		}
 		if _, err := readChange(m.root, "no-such-commit"); err == nil {

@@ -192,7 +192,8 @@ var (
 	// withoutUblk has the tests of virtual machines that do not depend on the driver, or need that of NBD.
 	withoutUblk = []string{"vmtest/boot_*", "vmtest:TestPacemaker", "vmtest:TestFromDRBD", "vmtest:TestCSI", "vmtest:TestExpiry",
 		"vmtest:TestFreshFuseDevice", "vmtest:TestMissedFuseUser"}
-	vmReads = []string{"docs/start/FROM-DRBD.md", "cmd/marsd/", "cluster/controller/poolstore/", "device/internal/ublk/", "e2e/csi/"}
+	vmReads = []string{"docs/start/FROM-DRBD.md", "docs/storage/DEVICES.md", "cmd/marsd/",
+		"cluster/controller/poolstore/", "device/internal/ublk/", "e2e/csi/"}
 )
 
 var soakParts = slices.Concat([]part{

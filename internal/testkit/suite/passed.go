@@ -84,7 +84,11 @@ func readChange(root, since string) (*change, error) {
 	return c, nil
 }
 
-// isUnaffected reports whether the suite has a change, and none of its files can affect the part.
+// isUnaffected reports whether the suite has a change, and none of its files can affect the part. A change of the table
+// can concern any part.
 func (s *suite) isUnaffected(p *part) bool {
-	return s.change != nil && !slices.ContainsFunc(s.change.files, s.references.dependenciesOf(p, s.catalog).include)
+	if s.change == nil || slices.Contains(s.change.files, ownDir+"/parts.go") {
+		return false
+	}
+	return !slices.ContainsFunc(s.change.files, s.references.dependenciesOf(p, s.catalog).include)
 }
