@@ -18,6 +18,7 @@ import (
 	"mars/internal/format/value"
 	"mars/internal/sys/vfs"
 	"mars/internal/testkit/faultnet"
+	"mars/internal/testkit/mutants"
 	"mars/symlinktree"
 )
 
@@ -89,9 +90,17 @@ func testSlowPromotion(t *testing.T) {
 // Both members are designated while the connection is cut. At no time both serve the device, and after the cut one of
 // them does. That also holds if heartbeats are too rare to show the cut within FirstContact.
 func TestDesignationsDuringCut(t *testing.T) {
-	for _, heartbeat := range []time.Duration{time.Second, 2 * time.Second} {
+	for _, heartbeat := range []time.Duration{time.Second, 3 * time.Second} {
 		runInFakeTime(t, heartbeat.String(), func(t *testing.T) { testDesignationsDuringCut(t, heartbeat) })
 	}
+}
+
+var designationMutants = mutants.Group{
+	Run: "^TestDesignationsDuringCut$",
+	Mutants: []mutants.Mutant{
+		{Name: "a designation settles before rare heartbeats show a cut",
+			In: "worker.Worker.designationAge", Old: "max(1, w.cfg.Heartbeat.Seconds())", New: "1.0"},
+	},
 }
 
 func testDesignationsDuringCut(t *testing.T, heartbeat time.Duration) {

@@ -28,7 +28,7 @@ func TestDependenciesOfRealParts(t *testing.T) {
 	for file, want := range map[string][]string{
 		"go.mod":                                 watched,
 		"internal/testkit/suite/execute.go":      watched,
-		"internal/testkit/mutants/product.go":    watched,
+		"internal/testkit/mutants/product.go":    {"e2e-roles", "e2e-manuals", "sim-files", "sim-mutants", "unit-device"},
 		"logfile/writer.go":                      watched,
 		"cluster/plan/deleted.go":                {"e2e-roles", "e2e-manuals", "e2e-csi", "sim-files", "sim-mutants", "vm"},
 		"cmd/internal/web/page.go":               {"e2e-roles", "e2e-manuals", "e2e-csi", "vm"},
