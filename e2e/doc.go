@@ -16,7 +16,7 @@
 //	membership   nodes that join, leave, or are cloned, rebuilt or restored
 //	events       the event log: commands, failovers and conditions, and their copies on other nodes
 //	notify       notifications by mail, webhooks and programs
-//	pitr         snapshots, moments of the past, rewinds, and a year of use
+//	pitr         snapshots, point-in-time recovery, rollbacks, and a year of retention
 //	pools        disks that marsd makes, moves and deletes
 //	power        power cuts and killed daemons
 //	released     trees, logs and nodes of the released versions

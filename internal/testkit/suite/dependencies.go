@@ -43,8 +43,9 @@ func readReferences(root string, files []string) (references, error) {
 		if err != nil {
 			return nil, err
 		}
-		dir, _, _ := strings.Cut(path.Dir(name), "/testdata") // the programs in test data are built by the tests
-		f := goFile{isTest: strings.HasSuffix(name, "_test.go") || dir != path.Dir(name), packages: captures(packageReference, text)}
+		dir, _, inTestData := strings.Cut(path.Dir(name), "/testdata") // the tests build the programs in their test data
+		f := goFile{isTest: inTestData || strings.HasSuffix(name, "_test.go")}
+		f.packages = captures(packageReference, text)
 		if bytes.Contains(text, []byte("testdata")) { // the pattern alone takes seconds for all files
 			f.data = captures(dataReference, text)
 		}

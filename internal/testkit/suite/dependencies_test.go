@@ -25,6 +25,11 @@ func TestDependenciesOfRealParts(t *testing.T) {
 	refs, err := readReferences(repository, files)
 	must(t, err)
 	watched := []string{"e2e-roles", "e2e-manuals", "e2e-csi", "sim-files", "sim-mutants", "unit-device", "vm"}
+	needed := map[string]dependencies{}
+	for _, name := range watched {
+		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
+		needed[name] = refs.dependenciesOf(&parts[i], c)
+	}
 	for file, want := range map[string][]string{
 		"go.mod":                                 watched,
 		"internal/testkit/suite/execute.go":      watched,
@@ -40,8 +45,7 @@ func TestDependenciesOfRealParts(t *testing.T) {
 		"logfile/writer_test.go":                 nil,
 	} {
 		for _, name := range watched {
-			p := &parts[slices.IndexFunc(parts, func(p part) bool { return p.name == name })]
-			if got := refs.dependenciesOf(p, c).include(file); got != slices.Contains(want, name) {
+			if got := needed[name].include(file); got != slices.Contains(want, name) {
 				t.Errorf("%s affects the part %s: %v", file, name, got)
 			}
 		}
