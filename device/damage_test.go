@@ -348,3 +348,29 @@ func hop(log []byte) int64 {
 	}
 	return int64(off)
 }
+
+// marsadm asks for a rotation with an empty file. If the primary dies before it follows, that file must not hide that the
+// log before it has lost records which only a member knows of.
+func TestScanStopsBeforeRequestedLog(t *testing.T) {
+	w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) { c.WritebackAge = time.Hour })
+	w.primary()
+	must(t, w.e.Submit(ops(write(0, 1, 4096))))
+	must(t, w.flush())
+	published := w.e.LogEnd()
+	must(t, w.chain.AppendRaw(name(2, "a"), 0, nil))
+	w.kill()
+	w.open()
+	isTorn, err := w.e.ScanLogs(t.Context(), knownTo(published))
+	if err != nil || !isTorn {
+		t.Errorf("the scan takes the end for certain: %v", err)
+	}
+	onMember := logfile.Position{Log: published.Log, Offset: published.Offset + 4096}
+	_, _, err = w.e.RecoverKnown(t.Context(), knownTo(onMember), false)
+	if _, ok := errors.AsType[*DamageError](err); !ok {
+		t.Errorf("the recovery accepts a log that is shorter than its copy: %v", err)
+	}
+	end, _, err := w.e.RecoverKnown(t.Context(), knownTo(published), false)
+	if err != nil || end.Log != name(2, "a") {
+		t.Errorf("without a longer copy, the recovery ends at %v: %v", end, err)
+	}
+}

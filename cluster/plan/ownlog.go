@@ -5,7 +5,7 @@ import "mars/logfile"
 // OwnLogFacts tells what ScanLogs has found.
 type OwnLogFacts struct {
 	Provisional bool // Facts.Recovered rests on a scan alone
-	Torn        bool // the last log ends with something unreadable, which is still in the file
+	Torn        bool // the scan has stopped at an end that may be incomplete, and has changed nothing there
 	TornForLong bool // ... and the users of a block device have waited long enough for the other members
 }
 

@@ -49,7 +49,8 @@ func (d *decision) recover() {
 	known := lists.Map(d.History.Own(d.Facts.Node), d.withFetched)
 	_, begun := d.OwnLogAfter(cur) // even if no member has a link of it
 	last := !begun && (len(known) == 0 || known[len(known)-1].Log.Seq <= cur.Seq)
-	empty := d.Self.Pos.Min == 0 && d.Facts.SizeOf(cur) == 0 && d.History.Length(cur) == 0
+	longestCopy := d.withFetched(logfile.Position{Log: cur, Offset: d.History.Length(cur)})
+	empty := d.Self.Pos.Min == 0 && d.Facts.SizeOf(cur) == 0 && longestCopy.Offset == 0
 	if empty && last {
 		// The log is empty: there is nothing to recover.
 		_, served := d.History.Lineage(cur)
@@ -96,7 +97,7 @@ func (d *decision) recoverWithoutLoss(known []logfile.Position) {
 	case !d.awaitsLengths():
 		d.Transition(Recover{Known: known})
 	case d.Facts.OwnLog.Torn:
-		d.Say(ReasonPrimary, "%s waits to hear from the other members before it cuts the unreadable end off its log of %s",
+		d.Say(ReasonPrimary, "%s waits to hear from the other members before it decides where its log of %s ends",
 			d.Facts.Node, d.Res)
 	default:
 		d.Transition(ScanLogs{Known: known})

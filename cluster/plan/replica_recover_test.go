@@ -12,6 +12,10 @@ func TestRecoveryHearsMembers(t *testing.T) {
 		"version-000000002-b": version(2, "b", 50, first)}
 	longerCopy := maps.Clone(tree)
 	longerCopy["version-000000002-a"] = version(2, "b", 70, first)
+	emptyLog := map[string]string{"primary": "b", "actual-a/is-primary": "0", "replay-b": "log-000000002-b,0,0",
+		"version-000000002-b": version(2, "b", 0, first)}
+	fetchedCopy := maps.Clone(emptyLog)
+	fetchedCopy["actual-a/fetched"] = "log-000000002-b,70"
 	found := func(scan OwnLogFacts) func(*Facts) {
 		return func(f *Facts) {
 			own(f)
@@ -26,6 +30,7 @@ func TestRecoveryHearsMembers(t *testing.T) {
 	unheard := func(f *Facts) { f.Heard = false }
 	inUse := func(f *Facts) { f.Held, f.HeldInUse = true, true }
 	recovered := func(f *Facts) { f.Recovered = true }
+	emptyFile := func(f *Facts) { f.Ingested, f.Logs[len(f.Logs)-1].Size = 0, 0 }
 	runRows(t, []row{
 		{"heard", tree, unscanned, recovers},
 		{"unheard", tree, all(unscanned, unheard), "scan logs"},
@@ -39,6 +44,8 @@ func TestRecoveryHearsMembers(t *testing.T) {
 		{"torn for long", tree, all(tornForLong, unheard), "say:inf-primary"},
 		{"torn and in use", tree, all(torn, unheard, inUse), "say:inf-primary"},
 		{"torn for long and in use", tree, all(tornForLong, unheard, inUse), recovers},
+		{"empty", emptyLog, all(unscanned, emptyFile), "start logging log-000000002-b"},
+		{"empty, and a member has fetched more", fetchedCopy, all(unscanned, emptyFile), "recover up to log-000000002-b,70 force=false"},
 		{"torn and heard", tree, torn, recovers},
 		{"torn, and a member has more", longerCopy, torn, "recover up to log-000000002-b,70 force=false"},
 	})

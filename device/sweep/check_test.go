@@ -391,7 +391,8 @@ func (c *checker) recoverUnheard(s *state, n *node) (end logfile.Position, err e
 		}
 	}
 	end, torn, err := c.recover(n.e, n.known())
-	if err == nil && scans && isTorn != (torn > 0) {
+	stoppedAtEmptyLog := isTorn && end.Offset == 0
+	if err == nil && scans && isTorn != (torn > 0) && !stoppedAtEmptyLog {
 		err = fmt.Errorf("the scan has reported a torn tail: %v, and %d bytes were cut off after it", isTorn, torn)
 	}
 	return end, err

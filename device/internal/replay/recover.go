@@ -38,8 +38,9 @@ func (e *DamageError) Unwrap() error { return e.Err }
 // errLogMissing: a log that was durable is missing, or a part of it is.
 var errLogMissing = fmt.Errorf("log bytes are missing: %w", fs.ErrNotExist)
 
-// ErrTornTail is the result of a recovery with CutNothing that has found a torn tail.
-var ErrTornTail = errors.New("the log ends with an incomplete record")
+// ErrTornTail is the result of a recovery with CutNothing that has found a torn tail, or another end that it cannot pass
+// before all lengths are known.
+var ErrTornTail = errors.New("the end of the log can be incomplete")
 
 // Cut says what a recovery may cut off the logs.
 type Cut int
@@ -121,6 +122,9 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 		if next.IsZero() {
 			return torn, nil
 		}
+		if r.keepsTail && r.isOnlyRequested(next) {
+			return torn, fmt.Errorf("%w: %v is empty, so it does not tell where %v ends", ErrTornTail, next, end.Log)
+		}
 		if err := r.cfg.Lineage.Continue(end, next); err != nil {
 			if r.force {
 				return torn, r.setAside(end.Log)
@@ -130,6 +134,13 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 		r.closeReader()
 		r.openMemtable(&extent.Log{Name: next})
 	}
+}
+
+// isOnlyRequested reports whether the next log is an empty file of which no link and no later log tells, as after a
+// request for a rotation. A member can still prove to have more of the present log, and recovery cannot go back.
+func (r *recovery) isOnlyRequested(next logfile.Name) bool {
+	continued, err := r.cfg.Logs.LaterBytes(r.cfg.Host, r.idx.End().Log)
+	return err == nil && !continued && r.confirmedLength(next) < 0
 }
 
 // nextLog is the log that follows name, zero if there is none. A log with a known length counts even if its file is
