@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"mars/device/nbd"
+	"mars/internal/storage/blocksums"
 	"mars/internal/sys/vfs"
 	"mars/logfile"
 )
@@ -86,10 +87,20 @@ func BenchmarkSubmit4KIdleDisk(b *testing.B) {
 }
 
 // BenchmarkWriteBack4K measures the processor time of writeback from the log to the disk.
-func BenchmarkWriteBack4K(b *testing.B) {
+func BenchmarkWriteBack4K(b *testing.B) { withAndWithoutChecksums(b, benchWriteBack) }
+
+// withAndWithoutChecksums runs a benchmark without checksums, with all of them in memory, and with almost none.
+func withAndWithoutChecksums(b *testing.B, run func(*testing.B, blocksums.Config)) {
+	b.Run("checksums=off", func(b *testing.B) { run(b, blocksums.Config{}) })
+	b.Run("checksums=cached", func(b *testing.B) { run(b, checksumsOnHost(b, 64<<20)) })
+	b.Run("checksums=uncached", func(b *testing.B) { run(b, checksumsOnHost(b, 0)) })
+}
+
+func benchWriteBack(b *testing.B, checksums blocksums.Config) {
 	const size, extents = 256 << 20, 1 << 16
 	w := newFileWorld(b, size, logfile.Position{Log: name(1, "a")}, func(c *EngineConfig) {
 		c.WritebackAge, c.WritebackBytes, c.SyncInterval = time.Hour, 1<<40, time.Hour
+		c.Checksums = checksums
 	})
 	_, _, err := w.e.Recover(context.Background(), false)
 	must(b, err)
@@ -189,18 +200,35 @@ func BenchmarkCopy(b *testing.B) {
 }
 
 func BenchmarkRead4KClean(b *testing.B) {
+	withAndWithoutChecksums(b, func(b *testing.B, checksums blocksums.Config) { benchCleanRead(b, 4096, checksums) })
+}
+
+func BenchmarkRead1MClean(b *testing.B) {
+	withAndWithoutChecksums(b, func(b *testing.B, checksums blocksums.Config) { benchCleanRead(b, 1<<20, checksums) })
+}
+
+// benchCleanRead reads from the page cache at random, as the front ends do.
+func benchCleanRead(b *testing.B, length int64, checksums blocksums.Config) {
 	const size = 1 << 30
-	w := newFileWorld(b, size, logfile.Position{Log: name(1, "a")}, nil)
+	w := newFileWorld(b, size, logfile.Position{Log: name(1, "a")}, func(c *EngineConfig) { c.Checksums = checksums })
+	r := rand.New(rand.NewPCG(1, 2))
 	p := make([]byte, 1<<20)
+	fill(r, p)
 	for off := int64(0); off < size; off += int64(len(p)) {
 		_, err := w.disk.WriteAt(p, off)
 		must(b, err)
 	}
-	r := rand.New(rand.NewPCG(1, 2))
+	must(b, w.e.FillChecksums(b.Context(), unpaced))
 	b.ReportAllocs()
+	b.SetBytes(length)
 	for b.Loop() {
-		if ok, err := w.e.TryReadAt(p[:4096], 4096*r.Int64N(size/4096)); err != nil || !ok {
-			b.Fatal(ok, err)
+		off := length * r.Int64N(size/length)
+		done, err := w.e.TryReadAt(p[:length], off)
+		if !done {
+			err = w.e.ReadAt(p[:length], off)
+		}
+		if err != nil {
+			b.Fatal(err)
 		}
 	}
 }

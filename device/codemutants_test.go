@@ -7,5 +7,5 @@ import (
 )
 
 func TestCodeMutants(t *testing.T) {
-	mutants.Check(t, barrierMutants, closeLogMutants, confirmMutants, syncWhileReplayingMutants, inPlaceMutants, lineageMutants, readRepairMutants)
+	mutants.Check(t, barrierMutants, checksumMutants, closeLogMutants, confirmMutants, syncWhileReplayingMutants, inPlaceMutants, lineageMutants, readRepairMutants)
 }

@@ -11,6 +11,7 @@ import (
 	"mars/device/internal/report"
 	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
+	"mars/internal/storage/blocksums"
 	"mars/internal/storage/emptymap"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/scrubsums"
@@ -94,6 +95,7 @@ type EngineConfig struct {
 	Changes     *ChangeTracker           // regions written, for an incremental resync when logs are gone; nil: not recorded
 	Fingerprint *Fingerprint             // digests that recognise the disk; nil: not collected
 	Empty       emptymap.Owner           // for the map of empty ranges of block devices; zero: none is kept
+	Checksums   blocksums.Config         // for the checksum of each block, which Empty identifies, too; zero: none are kept
 	ScrubSums   *scrubsums.Store         // for the scrub checksums; nil: there are none
 	Lineage     *lineage.Tracker         // checks and records what each log continues; nil: neither is done
 	Snapshots   *snapshot.Store          // keeps the old content of the disk for snapshots; nil: there are none

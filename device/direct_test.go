@@ -571,7 +571,10 @@ func (h *directHistory) check(t testing.TB, s directCut) error {
 	if _, _, err := w.e.RecoverKnown(context.Background(), knownTo(s.known), false); err != nil {
 		return fmt.Errorf("recovery at %v: %w", pos, err)
 	}
-	image := w.content()
+	image := make([]byte, crashSize)
+	if err := w.e.ReadAt(image, 0); err != nil {
+		return fmt.Errorf("read at %v: %w", pos, err)
+	}
 	records := w.e.idx.End().Log.Seq >= gapSeq && w.e.idx.End().Offset > 0
 	firstDirect, lastDirect := -1, 0
 	for i, d := range h.direct {

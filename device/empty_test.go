@@ -185,6 +185,7 @@ func TestTrimIsRepeatedAfterFailedFlush(t *testing.T) {
 // A read for verify finds a foreign write, so that the TRIM of a repair is carried out.
 func TestForeignWriteDropsEmptyMap(t *testing.T) {
 	w := trimmedWorld(t)
+	must(t, w.e.DropChecksums("they would fail the read"))
 	p := make([]byte, trimmedSize)
 	must(t, w.disk.ForSnapshots(nil).ReadDirect(p, 0))
 	w.wantEmpty(trimmedSize)

@@ -65,6 +65,7 @@ type Engine struct {
 	damaged error      // this node's logs could not be recovered; guarded by ctl
 
 	recording wait.Mutex // held while the dirty bitmap is extended
+	filling   wait.Mutex // held while checksums are computed
 
 	mu   sync.Mutex
 	mode Mode
@@ -94,10 +95,12 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	cfg.Disk.LimitCache(cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
+	cfg.Disk.TrackChecksums(cfg.Checksums, cfg.Empty, cfg.Size, from, dirtyEnd, cfg.Log.With("resource", cfg.Resource))
 	beforeOverwrite, err := e.attachSnapshots(
 		snapshot.Zone{Log: from.Log, Min: from.Offset, End: max(from.Offset, dirtyEnd)}, beforeOverwrite)
 	if err != nil {
 		e.cancel(err)
+		e.closeChecksums(false)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
 	}
 	beforeOverwrite = e.connectScrubSums(beforeOverwrite)
@@ -211,6 +214,7 @@ func (e *Engine) stop(clean bool) {
 	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
 	e.detachSnapshots()
 	e.detachScrubSums(clean)
+	e.closeChecksums(clean)
 	if clean {
 		e.diskWriter.SaveSectors()
 	}

@@ -42,7 +42,8 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	e.diskWriter.TrackEmpty(cfg.Empty, from, dirtyEnd, e.rep.Log)
 	e.wb = writeback.New(e.ctx, writeback.Config{
 		Report: e.rep, Index: e.idx, Logs: repairedLogs, Disk: cfg.Disk, Writer: e.diskWriter, Checkpointer: cfg.Positions, Lineage: cfg.Lineage,
-		Age: cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
+		Repaired: repairedDisk{cfg.Disk, &e.readRepairer},
+		Age:      cfg.WritebackAge, Jobs: cfg.WritebackJobs, Window: pagecache.Window(cfg.PageCache), RetryMin: cfg.RetryMin,
 		Batch:         cfg.WritebackAge == DefaultEngineConfig().WritebackAge,
 		RetryMax:      cfg.RetryMax,
 		FreezeTimeout: cfg.HoldTimeout, FullTimeout: cfg.DiskErrorTimeout, FailureTimeout: cfg.failureTimeout(),

@@ -129,6 +129,7 @@ func (e *Engine) answer(off, length int64, modes ...Mode) (a blockquery.Answer, 
 	if err := e.ReadOwn(a.Data, off); err != nil {
 		return a, err
 	}
+	a.Checked = e.isChecked(extent.Range{Off: off, Len: length})
 	a.To = e.contentAt(func() logfile.Position {
 		applied, dirtyEnd := e.wb.Position()
 		end := e.idx.End()

@@ -43,7 +43,9 @@ type Counters struct {
 	WriterWaits             int64 // writers that waited for room in the index
 	WriterWaited            time.Duration
 	ReplicaReads            int64 // reads of clients that a replica has answered
-	HealedBytes             int64 // of bad blocks and damaged records that were rewritten
+	HealedBytes             int64 // of bad or corrupt blocks and damaged records that were rewritten
+	HealedBlocks            int64 // blocks that did not match their checksums, and were rewritten
+	CorrectedChecksums      int64 // blocks whose checksums were wrong instead
 }
 
 // Status is a snapshot of an Engine.
@@ -78,8 +80,9 @@ type Status struct {
 
 	RewindMark bool // the index has a barrier of a rollback, so the snapshot store does not know its state yet
 
-	Confirm ConfirmStatus
-	Growth  GrowthStatus
+	Confirm   ConfirmStatus
+	Growth    GrowthStatus
+	Checksums ChecksumStatus
 
 	Counters Counters
 }
@@ -97,6 +100,7 @@ func (e *Engine) Status() Status {
 	s.Growth = e.grow.snapshot()
 	s.Growth.ReplayWaits = e.replay.WaitsForGrowth()
 	s.Growth.Record = e.replay.AwaitedLayout()
+	s.Checksums = ChecksumStatus{Kept: e.disk.KeepsChecksums(), Covered: e.disk.CoveredBytes()}
 	s.Throttled = e.throttled()
 	s.RewindMark = e.idx.HasBarrier(snapshot.IsRewindBarrier)
 	s.LogFull, s.LogErr = e.logging.Failure()
@@ -149,6 +153,7 @@ func readCounters(c *report.Counters) Counters {
 		Cycles: c.Cycles.Load(), FailedCycles: c.FailedCycles.Load(),
 		SyncSame: c.SyncSame.Load(), SyncDifferent: c.SyncDifferent.Load(), SyncRepeated: c.SyncRepeated.Load(),
 		DirectBytes: c.DirectBytes.Load(), ReplicaReads: c.ReplicaReads.Load(), HealedBytes: c.RepairedBytes.Load(),
+		HealedBlocks: c.HealedBlocks.Load(), CorrectedChecksums: c.CorrectedChecksums.Load(),
 		WriterWaits: c.WriterWaits.Load(), WriterWaited: time.Duration(c.WriterWaited.Load()),
 	}
 }

@@ -163,6 +163,7 @@ func (w *world) config() EngineConfig {
 	cfg.Changes = OpenChangeTracker(w.files(), writtenPath, w.size, testRegion, logfile.Position{Log: at.Log, Offset: end}, nil)
 	cfg.Fingerprint = OpenFingerprint(w.files(), fingerprintPath, at, end)
 	cfg.Empty = emptymap.Owner{FS: w.files(), Path: emptyPath}
+	cfg.Checksums = checksumsIn(w.files())
 	if w.tune != nil {
 		w.tune(&cfg)
 	}

@@ -15,6 +15,7 @@ import (
 	"mars/internal/format/schema"
 	"mars/internal/format/value"
 	"mars/internal/format/volume"
+	"mars/internal/storage/blocksums"
 	"mars/internal/storage/emptymap"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/vfs"
@@ -27,6 +28,7 @@ const (
 	root     = "/base/mars"
 	resDir   = root + "/resource-r"
 	diskPath = "/dev/disk"
+	sumsPath = resDir + "/local-a/checksums"
 	res      = symlinktree.Resource("r")
 	host     = "a"
 	writer   = "a" // host whose logs the workloads use
@@ -109,6 +111,7 @@ func open(fs vfs.FS, l volume.Layout, tune func(*device.EngineConfig)) (*node, e
 		Now: func() time.Time { return n.tree.Clock().Now().Time() }, Log: slog.New(slog.DiscardHandler),
 		Changes:      device.OpenChangeTracker(fs, resDir+"/local-"+host+"/written", l.Size(), 4096, logfile.Position{Log: n.told.pos.Log, Offset: n.told.end}, nil),
 		Empty:        emptymap.Owner{FS: fs, Path: emptyPath},
+		Checksums:    blocksums.Config{FS: fs, Cache: blocksums.NewCache(0), IndexPath: sumsPath + "-index", PagesPath: sumsPath},
 		Lineage:      lineage.Open(lineage.Store{FS: fs, Path: resDir + "/local-" + host + "/lineage"}, n.chain, n.told.pos.Log, n.told.end > 0),
 		WritebackAge: 1000 * time.Hour, SyncInterval: time.Hour, WritebackJobs: 1,
 	}

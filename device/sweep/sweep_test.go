@@ -85,6 +85,9 @@ func sweepRun(t *testing.T, r *run, c *tally, points *int) (found string) {
 		}
 	}
 	r.execute(t)
+	if err := r.checkPauses(); err != nil {
+		return err.Error()
+	}
 	k := newChecker(r)
 	if r.mutant != nil && r.mutant.recover != nil {
 		k.recover = r.mutant.recover
@@ -216,6 +219,7 @@ func states(t *testing.T, seed uint64, i int) (list []string) {
 		list = append(list, fmt.Sprint(s, s.op, s.hash, s.acks, s.tick, s.told, s.published))
 	}
 	synctest.Test(t, func(t *testing.T) { r.execute(t) })
+	must(t, r.checkPauses())
 	return list
 }
 

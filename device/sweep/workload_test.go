@@ -657,9 +657,14 @@ func (r *run) collect(t testing.TB) {
 			t.Fatalf("%v: %v", r, err)
 		}
 	}
+}
+
+// checkPauses checks the disk of each moment at which replay was off.
+func (r *run) checkPauses() error {
 	for _, x := range r.paused {
 		if want, ok := r.images[x.pos]; !ok || want != x.disk {
-			t.Fatalf("%v: replay was off at %v, but the disk did not have exactly the log up to there", r, x.pos)
+			return fmt.Errorf("%v: replay was off at %v, but the disk did not have exactly the log up to there", r, x.pos)
 		}
 	}
+	return nil
 }

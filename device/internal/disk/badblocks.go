@@ -40,23 +40,22 @@ func (d *Disk) readIgnoringLoss(p []byte, off int64) error {
 	return err
 }
 
-// replace calls write, which gives a range new content, and removes the range from the bad blocks.
-func (d *Disk) replace(off, length int64, write func() error) error {
-	span := extent.Range{Off: off, Len: length}
+// replace calls write, which gives a range the content p, or zeroes if that is nil. It stores the new checksums, and
+// removes the range from the bad blocks.
+func (d *Disk) replace(span extent.Range, p []byte, write func() error) error {
 	if err := d.badBlocks.BeforeWrite(span); err != nil {
 		return err
 	}
-	if err := write(); err != nil {
+	if err := d.sums.Load().follow(span, p, write); err != nil {
 		return err
 	}
 	d.badBlocks.Written(span)
 	return nil
 }
 
-// replaceOnEachDisk calls a function for the piece of a range on each disk, and removes the rewritten pieces from the
-// bad blocks.
-func (d *Disk) replaceOnEachDisk(off, length int64, write func(*backing, volume.Piece) error) error {
-	return d.replace(off, length, func() error { return d.eachDisk(off, length, write) })
+// zeroOnEachDisk is replace for a function that zeroes the piece of a range on each disk.
+func (d *Disk) zeroOnEachDisk(off, length int64, zero func(*backing, volume.Piece) error) error {
+	return d.replace(extent.Range{Off: off, Len: length}, nil, func() error { return d.eachDisk(off, length, zero) })
 }
 
 // forgetBadBlocksInHoles drops the bad blocks of removed volumes, for a device of size bytes.
@@ -118,7 +117,16 @@ func (d *Disk) NoteBadBlocks(r extent.Range) {
 // MarkBadBlocks makes reads of ranges fail until they are written. The disk keeps its bytes there. The Hook has been called
 // for the ranges, and nothing writes to them meanwhile.
 func (d *Disk) MarkBadBlocks(ranges extent.Ranges) error {
-	return d.badBlocks.AddMissing(ranges, d.readIgnoringLoss)
+	return d.addMissing(ranges, d.readIgnoringLoss)
+}
+
+// addMissing records missing ranges, and then forgets their checksums. In the other order, a power cut could leave a
+// corrupt block with neither.
+func (d *Disk) addMissing(ranges extent.Ranges, read badblocks.ReadFunc) error {
+	if err := d.badBlocks.AddMissing(ranges, read); err != nil {
+		return err
+	}
+	return d.sums.Load().forgetDurably(ranges)
 }
 
 // fillBadBlocks rewrites a block with bad sectors that no member can supply, so that the kernel accepts writes to a
@@ -148,7 +156,7 @@ func (w *Writer) fillBadBlocks(block extent.Range) error {
 		clear(p)
 		return nil
 	}
-	if err := d.badBlocks.AddMissing(bad, readZeroes); err != nil {
+	if err := d.addMissing(bad, readZeroes); err != nil {
 		return err
 	}
 	_, err := d.writeVolumes(content, block.Off, (*backing).WriteAt)

@@ -30,7 +30,8 @@ func spanOf(runs []Run) extent.Range {
 }
 
 // WriteBatch writes several runs in device order. It stops at the first error, and writes nothing unless all runs lie
-// in one part of a volume. The caller writes the remaining ones singly.
+// in one part of a volume. With checksums it leaves out those that cut a block. The caller writes the remaining ones
+// singly.
 func (c Cycle) WriteBatch(runs []Run) {
 	d := c.w.dev
 	for _, r := range runs {
@@ -51,12 +52,14 @@ func (c Cycle) WriteBatch(runs []Run) {
 			return
 		}
 	}
-	span := spanOf(runs)
-	_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // Write reports a wrong range
-		if p.Len == span.Len {
-			batch{disk: b, runs: runs, shift: p.Off - p.Addr}.write()
-		}
-		return nil
+	d.sums.Load().followBatch(runs, func(runs []Run) {
+		span := spanOf(runs)
+		_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // Write reports a wrong range
+			if p.Len == span.Len {
+				batch{disk: b, runs: runs, shift: p.Off - p.Addr}.write()
+			}
+			return nil
+		})
 	})
 }
 

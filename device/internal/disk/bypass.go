@@ -12,13 +12,17 @@ import (
 )
 
 // BeginBypass prepares emergency mode, in the gap between the logs of numbers left and next. It stores that the gap
-// begins, drops all samples and ends a freeze. Its writes are also recorded in memory, in parts of granule bytes.
+// begins, drops all samples and checksums, and ends a freeze. Its writes are also recorded in memory, in parts of
+// granule bytes.
 func (w *Writer) BeginBypass(left, next int, granule int64) error {
 	if err := errors.Join(w.cfg.Regions.beginLogGap(next), w.cfg.Fingerprint.Discard(), w.dev.emptyTracker().forgetUnlogged()); err != nil {
 		return err
 	}
 	w.EndFreeze(report.ErrDirect)
 	w.CancelBlockRepairs()
+	if err := w.dev.DropChecksums(report.ErrDirect); err != nil { // no dirty zone would tell what a power cut has torn
+		return err
+	}
 	w.bypassed.start(left, w.cfg.Size(), granule)
 	return nil
 }

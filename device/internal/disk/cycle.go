@@ -122,8 +122,8 @@ func (c Cycle) Finish(epoch uint64, offsets []int64, exact bool) error {
 	return nil
 }
 
-// Move stores durably, in the change tracker and the fingerprint, that the position of the disk is going to change. It
-// is called before the new position is published. Turn is held.
+// Move stores durably, with all that follows the disk, that its position is going to change. It is called before the new
+// position is published. Turn is held.
 func (w *Writer) Move(from, to logfile.Position) error {
 	if to.Log != from.Log {
 		if err := w.cfg.Regions.setLog(from.Log, to.Log); err != nil {
@@ -133,5 +133,6 @@ func (w *Writer) Move(from, to logfile.Position) error {
 	if err := w.dev.emptyTracker().move(to); err != nil {
 		return err
 	}
+	w.dev.sums.Load().move(from, to)
 	return w.cfg.Fingerprint.setPosition(from, to)
 }

@@ -1,6 +1,6 @@
 // Package disk is the backing store of a resource, together with everything that has to stay in step with its content:
-// freezes, change tracking, the fingerprint and the map of empty ranges. An engine changes the disk only through the
-// Writer, so that none of them misses a write.
+// checksums, freezes, change tracking, the fingerprint and the map of empty ranges. An engine changes the disk only
+// through the Writer, so that none of them misses a write.
 package disk
 
 import (
@@ -28,6 +28,7 @@ type Disk struct {
 	table     atomic.Pointer[table]
 	budget    *pagecache.Budget // may be nil
 	empty     atomic.Pointer[emptyTracker]
+	sums      atomic.Pointer[checksums]
 	badBlocks *badblocks.Record // may be nil
 
 	refreshing atomic.Bool // TryRefresh has started a call
@@ -65,8 +66,9 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	return d.read(p, off, (*backing).ReadAt)
 }
 
-// read fills p, and fails in recorded bad blocks. A range can be written or become bad meanwhile, so read checks twice.
-func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (int, error) {
+// readUnchecked fills p without a look at the checksums. It fails in recorded bad blocks. A range can be written or become
+// bad meanwhile, so it looks for these twice.
+func (d *Disk) readUnchecked(p []byte, off int64, readAt readFunc) (int, error) {
 	span := extent.Range{Off: off, Len: int64(len(p))}
 	if err := d.badBlocks.Check(span); err != nil {
 		return 0, err
@@ -79,7 +81,7 @@ func (d *Disk) read(p []byte, off int64, readAt func(*backing, []byte, int64) (i
 }
 
 // readVolumes fills p with the results of readAt for each volume, and with zeroes for each hole.
-func (d *Disk) readVolumes(p []byte, off int64, readAt func(*backing, []byte, int64) (int, error)) (n int, err error) {
+func (d *Disk) readVolumes(p []byte, off int64, readAt readFunc) (n int, err error) {
 	err = d.each(off, int64(len(p)), func(b *backing, pc volume.Piece) (err error) {
 		part := p[n:][:pc.Len]
 		got := len(part)
@@ -97,8 +99,8 @@ func (d *Disk) readVolumes(p []byte, off int64, readAt func(*backing, []byte, in
 	return n, err
 }
 
-// TryReadAt fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
-func (d *Disk) TryReadAt(p []byte, off int64) bool {
+// tryReadUnchecked fills p if all of it is in the page cache. Otherwise it returns false without waiting for the disk.
+func (d *Disk) tryReadUnchecked(p []byte, off int64) bool {
 	span := extent.Range{Off: off, Len: int64(len(p))}
 	if d.badBlocks.Check(span) != nil {
 		return false
@@ -117,7 +119,7 @@ func (d *Disk) WriteAt(p []byte, off int64) (int, error) { return d.write(p, off
 
 // write writes p, and removes its range from the bad blocks.
 func (d *Disk) write(p []byte, off int64, writeAt func(*backing, []byte, int64) (int, error)) (n int, err error) {
-	err = d.replace(off, int64(len(p)), func() (err error) {
+	err = d.replace(extent.Range{Off: off, Len: int64(len(p))}, p, func() (err error) {
 		n, err = d.writeVolumes(p, off, writeAt)
 		return err
 	})
@@ -220,7 +222,7 @@ func (d *Disk) zero(ctx context.Context, off, length int64, hole bool, between f
 
 // zeroIf zeroes a range of addresses, and asks for each disk whether the range may become a hole.
 func (d *Disk) zeroIf(ctx context.Context, off, length int64, hole func(*backing) bool, between func(at int64) error) error {
-	return d.replaceOnEachDisk(off, length, func(b *backing, p volume.Piece) error {
+	return d.zeroOnEachDisk(off, length, func(b *backing, p volume.Piece) error {
 		if between == nil {
 			return b.zero(ctx, p.Off, p.Len, hole(b), nil)
 		}
@@ -230,9 +232,11 @@ func (d *Disk) zeroIf(ctx context.Context, off, length int64, hole func(*backing
 
 // free frees the space of a range of addresses on the disks that have it.
 func (d *Disk) free(ctx context.Context, off, length int64) {
-	_ = d.eachDisk(off, length, func(b *backing, p volume.Piece) error { // zero follows, and reports a wrong range
-		b.free(ctx, p.Off, p.Len)
-		return nil
+	_ = d.sums.Load().followUnknown(extent.Range{Off: off, Len: length}, func() error { // zero follows, and reports errors
+		return d.eachDisk(off, length, func(b *backing, p volume.Piece) error {
+			b.free(ctx, p.Off, p.Len)
+			return nil
+		})
 	})
 }
 

@@ -8,14 +8,21 @@ import (
 	"mars/internal/sys/inplace"
 )
 
-// Locate returns the place of a range that lies on one disk, and has no bad blocks. The place has no Counter.
+// Locate returns the place of a range that lies on one disk, and has no bad blocks. With checksums, the range has to
+// consist of whole blocks, whose checksums are in memory. The place has no Counter.
 func (d *Disk) Locate(span extent.Range) (place inplace.Place, ok bool) {
 	if d.badBlocks.Check(span) != nil || d.touchesBadBlock(span) || span.End() > d.TruncatedFrom() {
 		return place, false
 	}
+	if c := d.sums.Load(); c.covers(span) {
+		if c.blocksOf(span) != span || !c.table.Cached(span) {
+			return place, false
+		}
+		place.Checker, place.Address = c, span.Off
+	}
 	_ = d.eachDisk(span.Off, span.Len, func(b *backing, p volume.Piece) error { // a wrong range has no place
 		if b.native && p.Len == span.Len {
-			place = inplace.Place{File: b, Off: p.Off}
+			place.File, place.Off = b, p.Off
 		}
 		return nil
 	})

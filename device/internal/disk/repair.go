@@ -25,14 +25,14 @@ func (d *Disk) IsBadSector(err error) bool {
 }
 
 // ReadSectors reads a block past the page cache, and returns its unreadable sectors, which are zeroes in p. cause is the
-// error of the disk. Unless that is one of the medium, the whole block counts as unreadable.
+// error of the disk. Unless bad sectors explain that, the whole block counts as unreadable.
 func (d *Disk) ReadSectors(p []byte, off int64) (bad extent.Ranges, cause error) {
 	block := extent.Ranges{{Off: off, Len: int64(len(p))}}
 	_, cause = d.read(p, off, (*backing).readDirect)
 	if cause == nil {
 		return nil, nil
 	}
-	if !report.IsMediumError(cause) {
+	if !report.IsMediumError(cause) || IsMismatch(cause) {
 		return block, cause
 	}
 	return d.readEachSector(p, off, nil, cause)
@@ -56,7 +56,7 @@ func (d *Disk) readEachSector(p []byte, off int64, known extent.Ranges, cause er
 		part := p[sector.Off-off:][:sector.Len]
 		err := cause
 		if !known.Overlaps(sector) {
-			_, err = d.read(part, sector.Off, (*backing).readSector)
+			_, err = d.readUnchecked(part, sector.Off, (*backing).readSector)
 		}
 		if err == nil {
 			continue

@@ -7,14 +7,16 @@ import (
 )
 
 // BeginSync prepares a resync that writes nothing before offset first. It ends a freeze, and drops the entries of the
-// change tracker and the samples that the resync invalidates. EndSync follows, also after an error.
+// change tracker, the samples and the checksums that the resync invalidates. EndSync follows, also after an
+// error.
 func (w *Writer) BeginSync(first int64) error {
 	w.syncCursor.Store(first)
 	w.fullSyncs.Add(1) // set before the rest: Freeze and stableEnd check it
 	w.EndFreeze(errors.New("a resync begins"))
 	w.CancelBlockRepairs()
 	w.dev.revokeSplices()
-	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Fingerprint.dropFrom(first))
+	rest := extent.Ranges{extent.Between(first, w.cfg.Size())}
+	return errors.Join(w.cfg.Regions.invalidateForFullSync(), w.cfg.Fingerprint.dropFrom(first), w.dev.sums.Load().forgetDurably(rest))
 }
 
 // ForgetEmpty removes a range from the map of empty ranges, because a resync assumes nothing about it.
@@ -48,7 +50,9 @@ func (w *Writer) StepSynced(off, length int64) error {
 
 // Synced is called when a resync has copied everything between two addresses. If that covers a part that was lost by
 // truncation, that part counts as present again.
-func (w *Writer) Synced(from, to int64) error { return w.dev.forgetLoss(from, to) }
+func (w *Writer) Synced(from, to int64) error {
+	return errors.Join(w.dev.forgetLoss(from, to), w.dev.sums.Load().sync())
+}
 
 // Write gives ranges of the chunk the content p, one after the other. nil stands for zeros, which are discarded. Write
 // leaves out the bytes that replay or writeback has touched.

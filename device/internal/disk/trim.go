@@ -17,7 +17,7 @@ func (d *Disk) trim(ctx context.Context, off, length int64, between func(at int6
 	if t == nil || t.inheritedEnd.Load() != nil {
 		return d.zero(ctx, off, length, true, between)
 	}
-	return d.replaceOnEachDisk(off, length, func(b *backing, p volume.Piece) error {
+	return d.zeroOnEachDisk(off, length, func(b *backing, p volume.Piece) error {
 		r := trimmer{t, b, p.Addr - p.Off, between}
 		end := p.Off + p.Len
 		from, to := b.freeablePart(p.Off, end)

@@ -74,10 +74,14 @@ func NewWriter(cfg WriterConfig) *Writer {
 // HangChanged is called when the result of Hang has changed. It wakes the callers that wait for a Cycle.
 func (w *Writer) HangChanged() {
 	w.hangs.Fire()
+	w.dev.sums.Load().hangChanged()
 	w.filter.mu.Lock()
 	defer w.filter.mu.Unlock()
 	w.filter.writeEnded.Broadcast()
 }
+
+// HasDirtyZone reports whether a cycle has begun, and its end is not published yet.
+func (w *Writer) HasDirtyZone() bool { return w.cfg.Dirty() }
 
 // NextHangChange returns a channel that the next HangChanged closes.
 func (w *Writer) NextHangChange() <-chan struct{} { return w.hangs.Wait() }
@@ -174,6 +178,7 @@ func (w *Writer) Resize(size, zeroed int64, change func()) {
 	}
 	w.dev.emptyTracker().grown(extent.Between(w.cfg.Size(), min(size, zeroed)), w.zeroedWith.Swap(nil))
 	w.dev.forgetBadBlocksInHoles(size)
+	w.dev.sums.Load().resize(size)
 	change()
 	w.cfg.Fingerprint.allowWide()
 	w.dev.setDeviceSize(size)

@@ -1,5 +1,5 @@
-// Package readrepair keeps a bad sector or a damaged log record from reaching the application. It reads the data from
-// other members, and repairs the local disk or log with it.
+// Package readrepair keeps a bad sector, a corrupt block or a damaged log record from reaching the application. It reads
+// the data from other members, and repairs the local disk or log with it.
 package readrepair
 
 import (
@@ -95,6 +95,13 @@ func (r *Reader) read(p []byte, off int64, begin time.Time) error {
 		if own == nil {
 			return nil
 		}
+	}
+	// A member's word alone does not overrule a checksum.
+	if disk.IsMismatch(own) && r.canHelp(own) {
+		if lastAttempt {
+			return own
+		}
+		return r.cfg.Read(p, off)
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, max(r.cfg.DiskDeadline-time.Since(begin), r.gracePeriod()))
 	defer cancel()
@@ -200,19 +207,22 @@ func (r *Reader) readReplicas(ctx context.Context, p []byte, off int64) error {
 func (r *Reader) readPart(ctx context.Context, p []byte, part extent.Range) error {
 	return r.ask(ctx, blockquery.Request{Range: part}, func(a blockquery.Answer) error {
 		copy(p, a.Data)
-		return r.overlay(p, part.Off, a)
+		if err := r.overlay(p, part.Off, a); err != nil || a.Checked {
+			return err
+		}
+		return r.checkPresent(p, part)
 	})
 }
 
-// attempts is how often a part is asked for. While an answer is in flight, the replica goes on replaying, and a log can
-// be deleted.
+// attempts is how often a part is asked for. While an answer is in flight, the replica goes on replaying, a log can be
+// deleted, and a block can get another checksum.
 const attempts = 3
 
 // ask calls blockquery.ReplicaSource.Read, with several attempts.
 func (r *Reader) ask(ctx context.Context, q blockquery.Request, use func(blockquery.Answer) error) (err error) {
 	for range attempts {
 		err = r.cfg.Replicas.Read(ctx, q, use)
-		if !errors.Is(err, errNoLog) {
+		if !errors.Is(err, errNoLog) && !disk.IsMismatch(err) {
 			break
 		}
 	}

@@ -17,22 +17,32 @@ import (
 	"mars/logfile"
 )
 
-// ReadDisk is called after a read of the disk has failed. If bad sectors are the cause, it fills p with the content at
-// the position of the disk, and repairs them. Its error wraps failure, which a nil Reader returns as it is.
+// ReadDisk is called after a read of the disk has failed. If bad sectors or corrupt blocks are the cause, it fills p with
+// the content at the position of the disk, and repairs them. Its error wraps failure, which a nil Reader returns as it
+// is.
 func (r *Reader) ReadDisk(p []byte, off int64, failure error) error {
 	if !r.canHelp(failure) {
 		return failure
 	}
-	wanted := extent.Range{Off: off, Len: int64(len(p))}
-	for _, block := range r.blocksOf(wanted) {
-		got := r.readBlock(block)
-		if got.missing.Overlaps(wanted) {
-			return fmt.Errorf("%w; no replica has the data: %v", failure, got.why)
-		}
-		r.noteFault(got.cause)
-		start := max(off, block.Off)
-		copy(p[start-off:], got.data[start-block.Off:])
+	if disk.IsMismatch(failure) {
+		return r.readHealing(p, off, failure)
 	}
+	for _, block := range r.blocksOf(extent.Range{Off: off, Len: int64(len(p))}) {
+		if err := r.deliver(p, off, block, r.readBlock(block), failure); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deliver copies the content of a block to p, which begins at off. It fails if p needs a missing part.
+func (r *Reader) deliver(p []byte, off int64, block extent.Range, got blockContent, failure error) error {
+	if got.missing.Overlaps(extent.Range{Off: off, Len: int64(len(p))}) {
+		return fmt.Errorf("%w; no replica has the data: %v", failure, got.why)
+	}
+	r.noteFault(got.cause)
+	start := max(off, block.Off)
+	copy(p[start-off:], got.data[start-block.Off:])
 	return nil
 }
 
@@ -41,6 +51,9 @@ func (r *Reader) ReadDisk(p []byte, off int64, failure error) error {
 func (r *Reader) RepairDisk(span extent.Range, failure error) bool {
 	if !r.canHelp(failure) {
 		return false
+	}
+	if disk.IsMismatch(failure) {
+		return r.readHealing(make([]byte, span.Len), span.Off, failure) == nil
 	}
 	r.repairBlocks(span)
 	return true
@@ -94,6 +107,9 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	logged := slices.ContainsFunc(pieces, func(pc extent.Piece) bool { return pc.Log != nil })
 	got.data = make([]byte, block.Len)
 	got.missing, got.cause = r.cfg.Disk.ReadAroundLoss(got.data, block.Off)
+	if mismatch, ok := errors.AsType[*disk.Mismatch](got.cause); ok {
+		return r.heal(mismatch)
+	}
 	if !report.IsMediumError(got.cause) {
 		got.why = got.cause
 		return got
@@ -105,6 +121,11 @@ func (r *Reader) readBlock(block extent.Range) (got blockContent) {
 	bad := got.missing
 	got.missing, got.why = r.Fetch(r.ctx, got.data, block.Off, bad, at)
 	complete := len(got.missing) == 0
+	if complete {
+		if mismatch := r.cfg.Disk.Contradiction(got.data, block); mismatch != nil {
+			return r.heal(mismatch)
+		}
+	}
 	improved := complete || got.missing.Bytes() < bad.Bytes()
 	if improved && !logged && r.ctx.Err() == nil {
 		r.repairRecord(blockRepair, block, got)

@@ -245,6 +245,7 @@ func (r *Replayer) indexRecord(rec *logfile.Record, x extent.Extent, barrier str
 	if x.Len > 0 {
 		r.cfg.Writer.Touch(x.Off, x.Len)
 	}
+	r.cfg.Writer.NoteRecord(x.Range(), logfile.Position{Log: r.name, Offset: rec.End()})
 	wake = r.idx.Add(x, barrier, rec.End())
 	r.rep.Counters.ReplayOps.Add(1)
 	if x.HasData() {

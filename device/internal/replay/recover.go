@@ -376,6 +376,9 @@ func (r *Replayer) cutDirtyZone(pos logfile.Position, force bool) error {
 		return fmt.Errorf("log ends at %v, but the disk may have parts of it up to %d: "+
 			"fetch it from a peer, or force and check the data", pos, dirtyEnd)
 	}
+	if err := r.cfg.Writer.AbandonZone(); err != nil {
+		return err
+	}
 	if err := r.chain.NoteGivenUp(pos.Log); err != nil {
 		return err
 	}

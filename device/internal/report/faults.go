@@ -28,6 +28,27 @@ func (r *Reporter) Repaired(off, length int64, pos logfile.Position) {
 	r.Event(EventRepaired, pos, nil)
 }
 
+// manyHealings is the number of healed blocks from which a disk counts as failing.
+const manyHealings = 16
+
+// Healed reports that a block which has failed its checksum has its right content again.
+func (r *Reporter) Healed(off, length int64, pos logfile.Position) {
+	r.Counters.RepairedBytes.Add(length)
+	r.Log.Warn("a block was healed with data from a replica", logkey.Because, "it did not match its checksum", "offset", off)
+	if healed := r.Counters.HealedBlocks.Add(1); healed >= manyHealings {
+		r.NoteFault(fmt.Errorf("%d blocks did not match their checksums, and were healed", healed))
+	}
+	r.Event(EventRepaired, pos, nil)
+	r.Notify()
+}
+
+// CorrectedChecksum reports that the checksum of a block was wrong, and its content right.
+func (r *Reporter) CorrectedChecksum(off int64) {
+	r.Counters.CorrectedChecksums.Add(1)
+	r.Log.Warn("the checksum of a block was corrected", logkey.Because, "a replica has checked the same content", "offset", off)
+	r.Notify()
+}
+
 // readFailure is an error that a client or a resync got. It is kept until the same operation works again or
 // readErrorAge has passed.
 type readFailure struct {

@@ -56,7 +56,8 @@ func (c *ColdReads[J]) Finished(reads []inplace.Read) {
 	complete := make([]J, 0, len(reads))
 	for _, r := range reads {
 		request := r.Request.(coldRead[J])
-		if r.Outcome == inplace.Complete && c.Device.acceptRead(r.Place, request.off, len(r.Data)) {
+		intact := r.Outcome == inplace.Complete && (r.Place.Checker == nil || r.Place.Checker.Matches(r.Data, r.Place.Address))
+		if intact && c.Device.acceptRead(r.Place, request.off, len(r.Data)) {
 			complete = append(complete, request.job)
 		} else {
 			c.Repeat(request.job, r.Outcome == inplace.Abandoned)

@@ -6,7 +6,7 @@ import "mars/internal/sys/inplace"
 // them, so the read is in flight until the client has received all. The caller has a ReadSlot, and closes the pages.
 func (d *Device) Splice(off int64, length int) (pages inplace.Pages) {
 	place, ok := inplace.Locate(d.backend, off, int64(length))
-	if !ok {
+	if !ok || place.Checker != nil { // pages that are passed on cannot be checked
 		return nil
 	}
 	for have := 0; have < length; have = pages.Len() {

@@ -114,6 +114,10 @@ func (w *Writeback) writeMemtable(l *extent.Memtable, full bool) (journal bool, 
 		if err := w.cfg.Snapshots.BeforeMemtable(l); err != nil {
 			return true, err
 		}
+		w.forgetUnflushed(l)
+		if err := w.checkCutBlocks(l); err != nil {
+			return false, err
+		}
 		published := logfile.Position{Log: applied.Log, Offset: w.announced}
 		end := logfile.Position{Log: l.Log.Name, Offset: max(l.End, w.announced)}
 		if err := w.cfg.Writer.ExpectWrites(filledRanges(l), published, end); err != nil {
@@ -136,10 +140,12 @@ func (w *Writeback) writeMemtable(l *extent.Memtable, full bool) (journal bool, 
 		}
 		// If the flush fails, the memtable stays and everything below is written again.
 		epoch := w.cfg.Disk.Epoch()
-		if err := w.writeExtents(out, l); err != nil {
-			return false, err
+		err = w.writeExtents(out, l)
+		if err == nil {
+			err = out.Finish(epoch, offsets, l.End == w.announced)
 		}
-		if err := out.Finish(epoch, offsets, l.End == w.announced); err != nil {
+		if err != nil {
+			w.forgetUnflushed(l)
 			return false, err
 		}
 		w.idx.FreeOldest(l)

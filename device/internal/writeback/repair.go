@@ -18,8 +18,8 @@ import (
 // errIntactBlock: a block has no bad sector.
 var errIntactBlock = errors.New("the block can be read")
 
-// repairEdges is called after the write of a run has failed. It rewrites the blocks with bad sectors that the run covers
-// partly, and returns nil if the write is worth another attempt.
+// repairEdges is called after the write of a run has failed. It rewrites the corrupt or unreadable blocks that the run
+// covers partly, and returns nil if the write is worth another attempt.
 func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, failure error) error {
 	var edges []extent.Range
 	for _, border := range []int64{r.off, r.off + r.len} {

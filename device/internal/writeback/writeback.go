@@ -4,6 +4,7 @@ package writeback
 
 import (
 	"context"
+	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +29,8 @@ type Config struct {
 	Report       *report.Reporter
 	Index        *extent.Index
 	Logs         logio.Logs
-	Disk         *disk.Disk // is flushed directly, and written only through Writer
+	Disk         *disk.Disk  // is flushed directly, and written only through Writer
+	Repaired     io.ReaderAt // reads Disk, and repairs it with the data of other members
 	Writer       *disk.Writer
 	Checkpointer Checkpointer
 	Lineage      *lineage.Tracker
@@ -86,6 +88,7 @@ type Writeback struct {
 
 	// used only by the holder of Writer.Turn.
 	announced    int64         // end of the dirty zone that was published, in the log of applied
+	flushEpoch   uint64        // of the disk, at the last forgetUnflushed
 	waitingSince time.Time     // since when clients or a control operation have been waiting for a freeze; zero: none is
 	jobsEnded    chan struct{} // closed when the latest jobs have ended; nil: there were none
 

@@ -44,6 +44,7 @@ func (q Request) WantsPresent() bool { return q.Since.Log.IsZero() }
 type Answer struct {
 	From, To lineage.LogPoint
 	Data     []byte
+	Checked  bool // the replica has compared each byte with a checksum of its own
 	// Ahead says that the logs of the replica lead from Request.Since to To. Changed has at least the bytes that they write.
 	Ahead   bool
 	Changed extent.Ranges
@@ -53,13 +54,14 @@ type Answer struct {
 type header struct {
 	From    string     `json:"from"`
 	To      string     `json:"to"`
+	Checked bool       `json:"checked,omitempty"`
 	Ahead   bool       `json:"ahead,omitempty"`
 	Changed [][2]int64 `json:"changed,omitempty"` // offset and length
 }
 
 // Encode returns a line of JSON with the positions, followed by the data.
 func (a Answer) Encode() []byte {
-	h := header{From: a.From.String(), To: a.To.String(), Ahead: a.Ahead}
+	h := header{From: a.From.String(), To: a.To.String(), Checked: a.Checked, Ahead: a.Ahead}
 	changed := a.Changed
 	if len(changed) > maxChanged {
 		changed = extent.Ranges{extent.Between(changed[0].Off, changed[len(changed)-1].End())}
@@ -81,7 +83,7 @@ func DecodeAnswer(p []byte, length int64) (Answer, error) {
 	err := json.Unmarshal(line, &h)
 	from, fromErr := lineage.ParseLogPoint(h.From)
 	to, toErr := lineage.ParseLogPoint(h.To)
-	a := Answer{From: from, To: to, Data: data, Ahead: h.Ahead}
+	a := Answer{From: from, To: to, Data: data, Checked: h.Checked, Ahead: h.Ahead}
 	for i, pair := range h.Changed {
 		r := extent.Range{Off: pair[0], Len: pair[1]}
 		if r.Off < 0 || r.End() <= r.Off || i == maxChanged {

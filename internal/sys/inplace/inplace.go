@@ -25,6 +25,15 @@ type Place struct {
 	File    File
 	Off     int64
 	Counter Counter
+
+	Checker Checker // has to accept the data before a client gets it; nil: none has to
+	Address int64   // of the range, for the Checker
+}
+
+// Checker knows the checksums of a device.
+type Checker interface {
+	// Matches reports whether p, which was read at an address, is known not to contradict them. It does not block.
+	Matches(p []byte, address int64) bool
 }
 
 // Counter keeps the statistics of a device.

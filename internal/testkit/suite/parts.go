@@ -38,6 +38,7 @@ var (
 		"transport:TestLog*", "transport:TestTree*", "transport:TestLimits*", "transport:TestServerRestart", "transport:TestClose",
 		"device:TestConcurrentUse", "device:TestModel", "device:TestHotSectorsAreLinearizable", "device:TestReplayAsRecordsArrive",
 		"device:TestSyncWhileReplaying", "device:TestFlushWhileLoggingStops", "device:TestSnapshotsUnderLoad", "device:TestConfirm*",
+		"device:TestChecksumsUnderConcurrentUse", "internal/storage/blocksums:TestConcurrentUse",
 		"device:TestDirect", "device:TestFreezePrimary", "device:TestRewriteHotRange", "device:TestReshape", "device:TestCloseReleasesWriters",
 		forward + "/model_*", forward + "/client_*", "transport:TestDevice*",
 		"cluster:TestLifeByLinks", "cluster:TestAbandonUnderLoad", "cluster:TestSyncModes", "cluster:TestSnapshotLife",

@@ -1,0 +1,31 @@
+package blocksums
+
+import lru "github.com/hashicorp/golang-lru/v2"
+
+// Cache keeps the recently used pages of all tables of a node. It is safe for concurrent use.
+type Cache struct {
+	pages *lru.Cache[cacheKey, *page]
+}
+
+type cacheKey struct {
+	owner  *files
+	number int64
+}
+
+// entrySize is the memory that a cached page takes, with its bookkeeping, in bytes.
+const entrySize = pageSize + 192
+
+// NewCache returns a Cache of some bytes. Each MiB has the checksums of almost 1 GiB.
+func NewCache(bytes int64) *Cache {
+	pages, _ := lru.New[cacheKey, *page](int(max(bytes/entrySize, 1))) // it refuses only a size below 1
+	return &Cache{pages}
+}
+
+// removeAll frees the pages of files that were closed.
+func (c *Cache) removeAll(owner *files) {
+	for _, key := range c.pages.Keys() {
+		if key.owner == owner {
+			c.pages.Remove(key)
+		}
+	}
+}
