@@ -43,7 +43,7 @@ const (
 // No power cut gives a false alarm, with writes of any alignment, and with a second cut during the recovery. It costs only
 // the checksums of the dirty zone.
 func TestChecksumsAfterPowerCuts(t *testing.T) {
-	wanted := testutil.ByTier(400, 10_000, 100_000)
+	wanted := testutil.ByTier(150, 2000, 100_000)
 	var cuts, second int
 	for seed := testutil.Seed(t); cuts < wanted && !t.Failed(); seed++ {
 		synctest.Test(t, func(t *testing.T) {

@@ -213,37 +213,32 @@ func TestChecksumsUnderConcurrentUse(t *testing.T) {
 	}
 }
 
-// The fast ways of the front end, which read straight from the disk, pass no corrupt block on.
+// flip changes a bit of the image behind the back of the engine.
+func (s *servedFile) flip(off int64) error {
+	image, err := os.OpenFile(s.path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	_, err = image.WriteAt([]byte{s.model[off] ^ 1}, off)
+	return errors.Join(err, image.Close())
+}
+
+// The fast ways to read from the page cache pass no corrupt block on.
 func TestClientsGetNoCorruptBlock(t *testing.T) {
 	cfg := checksumsOnHost(t, 1<<20)
 	s := newServedFile(t, func(c *EngineConfig) { c.Checksums = cfg })
-	must(t, s.FillChecksums(t.Context(), unpaced))
-	image, err := os.OpenFile(s.path, os.O_RDWR, 0)
-	must(t, err)
-	defer image.Close()
-	const distance = 64 << 10
-	for off := int64(0); off < servedSize; off += 2 * distance {
-		_, err := image.WriteAt([]byte{s.model[off] ^ 1}, off)
-		must(t, err)
+	must(t, errors.Join(s.flip(0), s.flip(servedSize/2)))
+	for _, r := range []extent.Range{{Len: 4096}, {Off: 512, Len: 512}} {
+		if done, _ := s.TryReadAt(make([]byte, r.Len), r.Off); done {
+			t.Errorf("%v of a corrupt block is read from the page cache", r)
+		}
 	}
 	c, err := nbdclient.Dial(t.Context(), nbdclient.Options{Network: "unix", Address: s.export.Path()})
 	must(t, err)
 	defer c.Close()
-	if err := c.Read(t.Context(), make([]byte, largeRead), 0); !errors.Is(err, syscall.EIO) {
-		t.Errorf("a large read of corrupt blocks: %v", err)
+	got := make([]byte, largeRead)
+	if err := c.Read(t.Context(), got, servedSize/2); !errors.Is(err, syscall.EIO) {
+		t.Errorf("a large read of a corrupt block: %v", err)
 	}
-	must(t, errors.Join(image.Sync(), testutil.DropCached(s.path)))
-	var reads sync.WaitGroup
-	for off := int64(0); off < servedSize; off += distance {
-		reads.Go(func() {
-			got := make([]byte, 4096)
-			err := c.Read(t.Context(), got, off)
-			if corrupt := off%(2*distance) == 0; corrupt != (err != nil) {
-				t.Errorf("the read at %d gives the error %v", off, err)
-			} else if !corrupt && !bytes.Equal(got, s.model[off:][:4096]) {
-				t.Errorf("the read at %d gives wrong bytes", off)
-			}
-		})
-	}
-	reads.Wait()
+	must(t, errors.Join(c.Read(t.Context(), got, 4096), diff(got, s.model[4096:][:largeRead])))
 }

@@ -110,9 +110,6 @@ func TestFlippedBitForEachReader(t *testing.T) {
 		for name, read := range readers {
 			for _, r := range []extent.Range{{Len: pairSize}, {Off: rottenBlock, Len: 512}, {Off: rottenByte - 1, Len: 9000}} {
 				w.flip(rottenByte)
-				if done, _ := w.e.TryReadAt(make([]byte, r.Len), r.Off); done {
-					t.Fatalf("%v is read from the cache", r)
-				}
 				got := snapshot.AlignedBuffer(int(r.Len))
 				if err := errors.Join(read(got, r.Off), diff(got, want[r.Off:r.End()])); err != nil {
 					t.Fatalf("%s reads %v: %v", name, r, err)
@@ -287,6 +284,7 @@ func TestCorruptionDuringCycle(t *testing.T) {
 		p.restart(p.a)
 		p.a.put(want, rottenBlock+1, 2, 100)
 		p.settle()
+		p.a.wantCounts(1, 0)
 		p.a.wantRepaired(want)
 	})
 }
@@ -462,6 +460,22 @@ func TestFillReadsOnlyData(t *testing.T) {
 	}
 }
 
+// A write that an image has lost leaves a hole. A resync, a snapshot or a backup must not skip that as zeroes.
+func TestHoleWithChecksumCountsAsData(t *testing.T) {
+	const size = 16 << 20
+	cfg := checksumsOnHost(t, 1<<20)
+	e, path := fileEngine(t, size, func(c *EngineConfig) { c.Checksums = cfg })
+	must(t, e.Submit(ops(write(rottenBlock, 1, 4096))))
+	must(t, e.WriteBack(t.Context()))
+	must(t, errors.Join(os.Truncate(path, 0), os.Truncate(path, size)))
+	for off, want := range map[int64]int64{0: rottenBlock, rottenBlock + 1: 0, rottenBlock + 4096: size - rottenBlock - 4096} {
+		zeroes, _, err := e.ZerosStable(t.Context(), off, size-off)
+		if err != nil || zeroes != want {
+			t.Errorf("%d bytes from %d on count as zeroes, want %d: %v", zeroes, off, want, err)
+		}
+	}
+}
+
 // checksumsOnHost returns the settings of checksums in real files, with a cache of some bytes.
 func checksumsOnHost(t testing.TB, cache int64) blocksums.Config {
 	path := t.TempDir() + "/checksums"
@@ -471,7 +485,7 @@ func checksumsOnHost(t testing.TB, cache int64) blocksums.Config {
 // checksumMutants are the negative control of the tests of checksums.
 var checksumMutants = mutants.Group{
 	Mutants: []mutants.Mutant{
-		{Name: "a cached read is not checked", Run: "^TestFlippedBitForEachReader$",
+		{Name: "a cached read is not checked", Run: "^TestClientsGetNoCorruptBlock$",
 			In: "disk.checksums.Matches", Old: "sum.Contradicts(blockOf(p, i))", New: "i < 0 && sum == 0"},
 		{Name: "a client gets what any replica has", Run: "^TestNoMemberCanTell$",
 			In: "readrepair.Reader.read", Old: "disk.IsMismatch(own) && r.canHelp(own)", New: "false"},
@@ -497,7 +511,11 @@ var checksumMutants = mutants.Group{
 			In: "disk.checksums.sumOf", Old: "c.awaitsZone.Load() || ", New: ""},
 		{Name: "a write gets no checksum", Run: "^TestSilentFaults$",
 			In: "disk.checksums.followBatch", Old: "if r.Written {", New: "if false {"},
-		{Name: "a cold read is not checked", Run: "^TestClientsGetNoCorruptBlock$",
+		{Name: "a hole is not checked", Run: "^TestHoleWithChecksumCountsAsData$",
+			In: "disk.checksums.confirmZeroes", Old: "c.table.MayBeZero(r)", New: "r.Len"},
+		{Name: "a cold read is not checked", Run: "^TestColdReadsAreChecked$",
+			In: "disk.checksums.Matches", Old: "sum.Contradicts(blockOf(p, i))", New: "i < 0 && sum == 1"},
+		{Name: "a read in place is not checked", Run: "^TestClientsGetNoCorruptBlock$",
 			In: "disk.Disk.Locate", Old: "place.Checker, place.Address = c, span.Off", New: ""},
 	},
 }

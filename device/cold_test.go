@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mars/internal/format/nbdproto"
+	"mars/internal/storage/blocksums"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/inplace"
 	"mars/internal/sys/linux"
@@ -45,19 +46,34 @@ func (s coldSpace) Locate(off, length int64) (inplace.Place, bool) {
 // Cold reads return logged blocks, and an error for a block that gets lost meanwhile. They go on when the memory for
 // replies is used up.
 func TestColdReads(t *testing.T) {
+	testColdReads(t, blocksums.Config{}, func(s *servedFile, block extent.Range) error {
+		return s.disk.MarkBadBlocks(extent.Ranges{block})
+	})
+}
+
+// Cold reads also return an error for a block that fails its checksum.
+func TestColdReadsAreChecked(t *testing.T) {
+	testColdReads(t, checksumsOnHost(t, 1<<20), func(s *servedFile, block extent.Range) error { return s.flip(block.Off) })
+}
+
+// testColdReads reads many blocks at once. It calls spoil for one of them when the first reads start.
+func testColdReads(t *testing.T, checksums blocksums.Config, spoil func(*servedFile, extent.Range) error) {
 	const reads, block, logged, lostBlock = 200, 4096, 30, 1
 	queue := linux.TakeAIOQueue()
 	if queue == nil {
 		testutil.Skip(t, "the kernel has no AIO")
 	}
 	queue.Release()
-	s := newServedFile(t, func(c *EngineConfig) { c.PageCache = pagecache.New(pagecache.MinLimit) })
+	s := newServedFile(t, func(c *EngineConfig) {
+		c.PageCache = pagecache.New(pagecache.MinLimit)
+		c.Checksums = checksums
+	})
 	s.write(logged*block+512, 512, 1)
 	must(t, errors.Join(testutil.DropCached(s.path), s.export.Stop(t.Context())))
 	testutil.Cached(t, s.path) // skips the test where no read is cold
 	place, _ := s.Locate(0, block)
 	lose := sync.OnceFunc(func() {
-		if err := s.disk.MarkBadBlocks(extent.Ranges{{Off: lostBlock * block, Len: block}}); err != nil {
+		if err := spoil(s, extent.Range{Off: lostBlock * block, Len: block}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -214,6 +214,7 @@ func (c EngineConfig) Validate() error {
 	}
 	bad(c.Resource == "" || c.Host == "", "resource and host must be named (host %q)", c.Host)
 	bad(c.Disk == nil || c.Chain == nil || c.Positions == nil, "disk, chain and position store must be set")
+	bad(c.Checksums.FS != nil && c.Checksums.Cache == nil, "the checksums need a cache")
 	bad(c.Size <= 0, "size %d is not positive", c.Size)
 	if c.Disk != nil {
 		bad(c.Size > c.Disk.Size(), "size %d is larger than disk %s (%d bytes); use a larger disk or a smaller size",

@@ -350,14 +350,19 @@ func hop(log []byte) int64 {
 }
 
 // marsadm asks for a rotation with an empty file. If the primary dies before it follows, that file must not hide that the
-// log before it has lost records which only a member knows of.
+// log before it has lost records which only a member knows of. Neither must a torn first record.
 func TestScanStopsBeforeRequestedLog(t *testing.T) {
+	t.Run("empty", func(t *testing.T) { testScanStopsBefore(t, nil) })
+	t.Run("torn", func(t *testing.T) { testScanStopsBefore(t, make([]byte, 20)) })
+}
+
+func testScanStopsBefore(t *testing.T, nextLog []byte) {
 	w := newWorld(t, 1, 64<<10, nil, func(c *EngineConfig) { c.WritebackAge = time.Hour })
 	w.primary()
 	must(t, w.e.Submit(ops(write(0, 1, 4096))))
 	must(t, w.flush())
 	published := w.e.LogEnd()
-	must(t, w.chain.AppendRaw(name(2, "a"), 0, nil))
+	must(t, w.chain.AppendRaw(name(2, "a"), 0, nextLog))
 	w.kill()
 	w.open()
 	isTorn, err := w.e.ScanLogs(t.Context(), knownTo(published))

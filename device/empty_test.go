@@ -256,7 +256,9 @@ func TestEmptyMapMutant(t *testing.T) {
 	w.open()
 	_, err := w.e.FullSync(t.Context(), asked(&engineSource{e: src.e}), nil, 0, trimmedSize, func(SyncProgress) {})
 	must(t, err)
-	if _, zero := w.afterPowerCut().knownEmpty(); zero {
+	w = w.afterPowerCut()
+	must(t, w.e.DropChecksums("they would correct the map"))
+	if _, zero := w.knownEmpty(); zero {
 		t.Error("the outdated map was not noticed")
 	}
 }

@@ -54,7 +54,7 @@ func newServedFile(t *testing.T, tune func(*EngineConfig)) *servedFile {
 			tune(c)
 		}
 	})
-	if _, ok := s.disk.Locate(extent.Range{Len: 1}); !ok {
+	if _, ok := s.disk.Locate(extent.Range{Len: 4096}); !ok {
 		testutil.Skip(t, "the file system of the temporary directory allows no reads in place")
 	}
 	fill(rand.New(rand.NewPCG(1, 2)), s.model)

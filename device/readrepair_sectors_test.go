@@ -364,7 +364,7 @@ var readRepairMutants = mutants.Group{
 		{Name: "saved sectors outlast a crash", Run: "^TestReturnBySyncAfterCrash$",
 			In: "disk.NewWriter", Old: "cfg.Regions.dropSavedSectors()", New: ""},
 		{Name: "a requested log hides a lost end", Run: "^TestScanStopsBeforeRequestedLog$",
-			In: "replay.recovery.run", Old: "r.keepsTail && r.isOnlyRequested(next)", New: "false"},
+			In: "replay.recovery.run", Old: "r.keepsTail && r.hasUnknownStart(next)", New: "false"},
 		{Name: "a damaged end counts as zeroes", Run: "^TestRecoveryRepairsLog$",
 			In: "logfile.Length", Old: "(f, size, block)", New: "(f, size, fillStep)"},
 		{Name: "a log of the same name supplies records", Run: "^TestRecoveryRefusesNamesake$",

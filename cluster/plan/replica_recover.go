@@ -27,7 +27,7 @@ func (d *decision) scanIsOutdated() bool {
 
 // withFetched raises the known end of the newest own log to what members have fetched of it. They have no version link
 // of a log that their replay has not reached.
-func (d *decision) withFetched(end logfile.Position) logfile.Position {
+func (d *Decision) withFetched(end logfile.Position) logfile.Position {
 	if end.Log != d.History.Newest(d.Facts.Node).Log {
 		return end // a later log tells where this one was left
 	}

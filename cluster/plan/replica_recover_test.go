@@ -16,6 +16,8 @@ func TestRecoveryHearsMembers(t *testing.T) {
 		"version-000000002-b": version(2, "b", 0, first)}
 	fetchedCopy := maps.Clone(emptyLog)
 	fetchedCopy["actual-a/fetched"] = "log-000000002-b,70"
+	lostLog := maps.Clone(fetchedCopy)
+	lostLog["replay-b"] = "log-000000001-a,100,0"
 	found := func(scan OwnLogFacts) func(*Facts) {
 		return func(f *Facts) {
 			own(f)
@@ -46,6 +48,7 @@ func TestRecoveryHearsMembers(t *testing.T) {
 		{"torn for long and in use", tree, all(tornForLong, unheard, inUse), recovers},
 		{"empty", emptyLog, all(unscanned, emptyFile), "start logging log-000000002-b"},
 		{"empty, and a member has fetched more", fetchedCopy, all(unscanned, emptyFile), "recover up to log-000000002-b,70 force=false"},
+		{"missing and in use, and a member has fetched it", lostLog, all(idle, inUse), "say:err-replay-stop"},
 		{"torn and heard", tree, torn, recovers},
 		{"torn, and a member has more", longerCopy, torn, "recover up to log-000000002-b,70 force=false"},
 	})

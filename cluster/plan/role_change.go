@@ -196,7 +196,7 @@ func remainPrimary(d *Decision, logs roleLogs) {
 			d.Transition(NextLog{Log: next})
 			return
 		}
-		if last := d.History.Newest(d.Facts.Node); last.Log.Seq > cur.Seq && last.Offset > 0 {
+		if last := d.withFetched(d.History.Newest(d.Facts.Node)); last.Log.Seq > cur.Seq && last.Offset > 0 {
 			d.Say(message.KeyReplayStop, "%s has written %s, and that log is missing: "+
 				"applications that use %s are blocked until --nbd-dead-timeout ends, or with ublk until marsd drop-device",
 				d.Facts.Node, last.Log, d.Res)

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"time"
 
 	"mars/device"
@@ -391,8 +392,9 @@ func (c *checker) recoverUnheard(s *state, n *node) (end logfile.Position, err e
 		}
 	}
 	end, torn, err := c.recover(n.e, n.known())
-	stoppedAtEmptyLog := isTorn && end.Offset == 0
-	if err == nil && scans && isTorn != (torn > 0) && !stoppedAtEmptyLog {
+	isEnd := func(known logfile.Position) bool { return known.Log == end.Log }
+	stoppedAtUnknownLog := isTorn && !slices.ContainsFunc(n.known(), isEnd)
+	if err == nil && scans && isTorn != (torn > 0) && !stoppedAtUnknownLog {
 		err = fmt.Errorf("the scan has reported a torn tail: %v, and %d bytes were cut off after it", isTorn, torn)
 	}
 	return end, err

@@ -68,6 +68,9 @@ func (c *checksums) correct(m *Mismatch, right []byte) error {
 			c.log.Warn("cannot keep the wrong content of a block that is healed", "offset", m.Block.Off, logkey.Err, err)
 		}
 	}
+	if !c.table.Active() { // the engine may have stopped meanwhile, and the next one has other locks
+		return ErrOvertaken
+	}
 	_, err := c.dev.writeVolumes(right, m.Block.Off, (*backing).WriteAt)
 	return err
 }

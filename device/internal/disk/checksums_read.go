@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"mars/device/internal/report"
+	"mars/device/internal/request"
 	"mars/internal/storage/blocksums"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
@@ -190,6 +191,18 @@ func (c *checksums) Matches(p []byte, off int64) bool {
 		}
 	}
 	return true
+}
+
+// confirmZeroes returns how much of a range has the state of zeroes that the disk shows. Readers skip such a range. So a
+// block that should have data counts as data, and its read finds the mismatch.
+func (c *checksums) confirmZeroes(r extent.Range, shown request.State) (length int64, state request.State) {
+	if c == nil {
+		return r.Len, shown
+	}
+	if zeroes := c.table.MayBeZero(r); zeroes > 0 {
+		return zeroes, shown
+	}
+	return min(r.Len, BlockSize-r.Off%BlockSize), 0
 }
 
 // IsChecked reports whether each block of a range has a checksum that reads are compared with.

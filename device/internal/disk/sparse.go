@@ -11,7 +11,8 @@ import (
 )
 
 // State returns the state at off, and how many bytes up to end have the same one. The map of empty ranges answers for
-// block devices. What is not known counts as data, and so do bad blocks and a volume without a disk.
+// block devices. What is not known counts as data, and so do bad blocks, a volume without a disk, and a hole whose
+// checksum tells of data.
 func (d *Disk) State(off, end int64) (length int64, state request.State) {
 	return d.state(d.emptyTracker(), off, end)
 }
@@ -45,6 +46,9 @@ func (d *Disk) state(t *emptyTracker, off, end int64) (length int64, state reque
 			}
 		default:
 			length, state = b.state(p.Off, p.Off+p.Len)
+		}
+		if b != nil && state&request.StateZero != 0 {
+			length, state = d.sums.Load().confirmZeroes(extent.Range{Off: off, Len: length}, state)
 		}
 		return errEnough
 	})

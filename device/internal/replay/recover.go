@@ -122,8 +122,8 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 		if next.IsZero() {
 			return torn, nil
 		}
-		if r.keepsTail && r.isOnlyRequested(next) {
-			return torn, fmt.Errorf("%w: %v is empty, so it does not tell where %v ends", ErrTornTail, next, end.Log)
+		if r.keepsTail && r.hasUnknownStart(next) {
+			return torn, fmt.Errorf("%w: %v does not tell where %v ends", ErrTornTail, next, end.Log)
 		}
 		if err := r.cfg.Lineage.Continue(end, next); err != nil {
 			if r.force {
@@ -136,11 +136,10 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 	}
 }
 
-// isOnlyRequested reports whether the next log is an empty file of which no link and no later log tells, as after a
-// request for a rotation. A member can still prove to have more of the present log, and recovery cannot go back.
-func (r *recovery) isOnlyRequested(next logfile.Name) bool {
-	continued, err := r.cfg.Logs.LaterBytes(r.cfg.Host, r.idx.End().Log)
-	return err == nil && !continued && r.confirmedLength(next) < 0
+// hasUnknownStart reports whether neither a link nor its first record tells where a log continues the present one, as
+// after a request for a rotation. A member can still prove to have more of the present log, and recovery cannot go back.
+func (r *recovery) hasUnknownStart(next logfile.Name) bool {
+	return r.confirmedLength(next) < 0 && lineage.ReadFirst(r.chain, next).Record.ID == 0
 }
 
 // nextLog is the log that follows name, zero if there is none. A log with a known length counts even if its file is

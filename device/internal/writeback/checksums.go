@@ -29,13 +29,14 @@ func (w *Writeback) checkCutBlocks(l *extent.Memtable) error {
 			if !w.cfg.Disk.IsChecked(block) {
 				return nil
 			}
-			_, err := w.cfg.Repaired.ReadAt(make([]byte, block.Len), block.Off)
-			if !disk.IsMismatch(err) {
+			err := w.healBlock(block)
+			if disk.IsMismatch(err) {
+				mu.Lock()
+				defer mu.Unlock()
+				corrupt.Add(block)
+			} else if !w.cfg.Disk.IsBadSector(err) {
 				return err
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			corrupt.Add(block)
 			return nil
 		})
 	}
@@ -46,6 +47,12 @@ func (w *Writeback) checkCutBlocks(l *extent.Memtable) error {
 	w.rep.Log.Warn("corrupt blocks cannot be healed before a write to a part of them; the rest is lost until a member supplies it",
 		"offset", corrupt[0].Off, "bytes", corrupt.Bytes())
 	return w.cfg.Writer.Lose(disk.ByWriteback, corrupt)
+}
+
+// healBlock reads a block, which heals it if it is corrupt and a member has the right content.
+func (w *Writeback) healBlock(block extent.Range) error {
+	_, err := w.cfg.Repaired.ReadAt(make([]byte, block.Len), block.Off)
+	return err
 }
 
 // cutBlocks yields the blocks that a memtable writes only in part, in order.

@@ -34,6 +34,9 @@ func (w *Writeback) repairEdges(ctx context.Context, out disk.Cycle, r run, fail
 	w.blockRepair.Lock()
 	defer w.blockRepair.Unlock()
 	for _, block := range slices.Compact(edges) {
+		if disk.IsMismatch(failure) && w.healBlock(block) == nil {
+			continue
+		}
 		var lost extent.Ranges
 		err := out.Repair(block, func() (p []byte, _ extent.Ranges, err error) {
 			p, lost, err = w.wholeBlock(ctx, block)

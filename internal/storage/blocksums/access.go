@@ -168,3 +168,23 @@ func (t *Table) NextGap(off int64) (gap extent.Range, found bool) {
 	}
 	return gap, false
 }
+
+// MayBeZero returns how many bytes at the start of a range have no checksum that contradicts zeroes. The range need not
+// begin a block.
+func (t *Table) MayBeZero(r extent.Range) int64 {
+	f := t.files.Load()
+	if f == nil {
+		return r.Len
+	}
+	for s := range spansOf(r) {
+		if f.state(s.page).uniformPage() != nil {
+			continue
+		}
+		sums := make([]Sum, s.len())
+		f.lookup(sums, s)
+		if i := slices.IndexFunc(sums, func(sum Sum) bool { return sum != Unknown && sum != Zero }); i >= 0 {
+			return max(0, (s.page*pageSums+int64(s.first+i))*BlockSize-r.Off)
+		}
+	}
+	return r.Len
+}

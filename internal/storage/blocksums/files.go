@@ -125,7 +125,7 @@ func (f *files) lookup(dst []Sum, s span) {
 func (f *files) store(s span, sums []Sum) error {
 	var tooManyDirty bool
 	f.withPage(s.page, func(p *page) {
-		if slices.Equal(p.sums[s.first:s.end], sums) {
+		if !p.damaged && slices.Equal(p.sums[s.first:s.end], sums) {
 			return
 		}
 		if p == unknownPage || p == zeroPage {
@@ -152,8 +152,7 @@ func (f *files) storeUniform(s span, state pageState) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.directory.state(s.page).uniformPage() == nil {
-		delete(f.dirty, s.page)
+	if f.directory.state(s.page).uniformPage() == nil { // a dirty page stays, because a running sync can refer to it
 		f.cache.pages.Remove(cacheKey{f, s.page})
 	}
 	f.directory.setState(s.page, state)
@@ -180,9 +179,6 @@ func (f *files) writeDirty() error {
 	buf := make([]byte, pageSize)
 	for _, number := range slices.Sorted(maps.Keys(f.dirty)) {
 		p := f.dirty[number]
-		if p == nil { // it has become uniform meanwhile
-			continue
-		}
 		version := p.version
 		p.encode(buf, f.pageSeal, number)
 		f.unsynced = true

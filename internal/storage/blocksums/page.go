@@ -22,6 +22,7 @@ const (
 type page struct {
 	sums    [pageSums]Sum
 	unknown int    // number of sums that are Unknown
+	damaged bool // the file can have other sums, which its next read may return
 	version uint64 // grows with each change
 }
 
@@ -71,6 +72,7 @@ func decodePage(buf []byte, s seal, number int64) *page {
 	for i := range pageSectors {
 		sector := buf[i*sectorSize:][:sectorSize]
 		if !s.holds(sector, number*pageSectors+int64(i)) {
+			p.damaged = true
 			continue
 		}
 		for j := range sums {

@@ -281,6 +281,18 @@ func TestFailedWrite(t *testing.T) {
 	}
 }
 
+// A checksum that is forgotten while its page cannot be read does not come back with the next read.
+func TestForgetAfterReadError(t *testing.T) {
+	fsys := stored(t)
+	table := open(t, fsys, testDisk(1))
+	fsys.Inject(crashfs.Fault{Ops: crashfs.OpRead, Path: pagesPath, Count: 1, Err: syscall.EIO})
+	table.Forget(extent.Range{Len: BlockSize})
+	table.Move(position(1), position(2))
+	if sum := allSums(open(t, fsys.KillState(), testDisk(2)))[0]; sum != Unknown {
+		t.Errorf("the block has the checksum %x again", sum)
+	}
+}
+
 func TestCovered(t *testing.T) {
 	_, table := start(t, testDisk(0))
 	table.Store(numbered(), 0)
@@ -384,6 +396,8 @@ func TestCodeMutants(t *testing.T) {
 			In: "blocksums.seal.crcOf", Old: "uint32(s)+uint32(number)", New: "uint32(s)"},
 		{Name: "a sector counts in any file", Run: "^TestDamageGivesUnknown$",
 			In: "blocksums.seal.crcOf", Old: "uint32(s)+uint32(number)", New: "uint32(number)"},
+		{Name: "an unreadable page counts as stored", Run: "^TestForgetAfterReadError$",
+			In: "blocksums.files.store", Old: "!p.damaged && ", New: ""},
 		{Name: "a failed write is ignored", Run: "^TestFailedWrite$",
 			In: "blocksums.Table.change", Old: "t.drop(err)", New: "nil"},
 	}})
