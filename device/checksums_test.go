@@ -423,7 +423,9 @@ func TestNoFalseAlarm(t *testing.T) {
 
 // A TRIM ends the errors of a corrupt block, although the map of empty ranges has counted it as empty.
 func TestTrimOfCorruptEmptyBlock(t *testing.T) {
-	w := trimmedWorld(t)
+	w := newWorld(t, 1, trimmedSize, nil, nil)
+	w.primary()
+	w.writeBack(nbd.Op{Kind: nbd.OpTrim, Len: trimmedSize})
 	w.foreignWrite(unprobed)
 	wantErr(t, w.e.ReadAt(make([]byte, 1), unprobed), syscall.EIO, "does not match its checksum")
 	w.writeBack(nbd.Op{Kind: nbd.OpTrim, Len: trimmedSize})

@@ -53,7 +53,9 @@ func TestColdReads(t *testing.T) {
 
 // Cold reads also return an error for a block that fails its checksum.
 func TestColdReadsAreChecked(t *testing.T) {
-	testColdReads(t, checksumsOnHost(t, 1<<20), func(s *servedFile, block extent.Range) error { return s.flip(block.Off) })
+	testColdReads(t, checksumsOnHost(t, 1<<20), func(s *servedFile, block extent.Range) error {
+		return errors.Join(s.flip(block.Off), testutil.DropCached(s.path)) // the kernel refuses a cold read of a dirty page
+	})
 }
 
 // testColdReads reads many blocks at once. It calls spoil for one of them when the first reads start.

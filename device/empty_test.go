@@ -47,6 +47,7 @@ func oneByte(off int64) nbd.Op { return nbd.Op{Off: off, Len: 1, Data: []byte{1}
 
 // knownEmpty returns how many bytes of the disk count as empty, and whether all of them are zero.
 func (w *world) knownEmpty() (bytes int64, zero bool) {
+	w.disk.CloseChecksums(false) // they would hide a mistake of the map
 	content := w.diskContent()
 	zero = true
 	for off := int64(0); off < w.e.Size(); {
@@ -185,7 +186,6 @@ func TestTrimIsRepeatedAfterFailedFlush(t *testing.T) {
 // A read for verify finds a foreign write, so that the TRIM of a repair is carried out.
 func TestForeignWriteDropsEmptyMap(t *testing.T) {
 	w := trimmedWorld(t)
-	must(t, w.e.DropChecksums("they would fail the read"))
 	p := make([]byte, trimmedSize)
 	must(t, w.disk.ForSnapshots(nil).ReadDirect(p, 0))
 	w.wantEmpty(trimmedSize)
@@ -256,9 +256,7 @@ func TestEmptyMapMutant(t *testing.T) {
 	w.open()
 	_, err := w.e.FullSync(t.Context(), asked(&engineSource{e: src.e}), nil, 0, trimmedSize, func(SyncProgress) {})
 	must(t, err)
-	w = w.afterPowerCut()
-	must(t, w.e.DropChecksums("they would correct the map"))
-	if _, zero := w.knownEmpty(); zero {
+	if _, zero := w.afterPowerCut().knownEmpty(); zero {
 		t.Error("the outdated map was not noticed")
 	}
 }

@@ -38,8 +38,8 @@ func (e *Engine) RecoverKnown(ctx context.Context, known []logfile.Position, for
 }
 
 // ScanLogs is RecoverKnown for a caller that can still learn of longer lengths, with which a torn tail would be damage.
-// It leaves such a tail in the file, and returns isTorn. It also does that before a log that is not in known and has no
-// lineage record. Then RecoverKnown has to follow, and continues at that place.
+// It leaves such a tail in the file, and returns isTorn. It also does that before a log that is later than all in known,
+// and has no lineage record. Then RecoverKnown has to follow, and continues at that place.
 func (e *Engine) ScanLogs(ctx context.Context, known []logfile.Position) (isTorn bool, err error) {
 	_, _, err = e.recoverLogs(ctx, known, replay.CutNothing)
 	if errors.Is(err, replay.ErrTornTail) {

@@ -14,6 +14,7 @@ const emptyPath = resDir + "/local-" + host + "/empty"
 
 // checkEmpty checks that the disk has zeroes wherever the engine knows it as empty.
 func (c *checker) checkEmpty(fsys *crashfs.FS, n *node) error {
+	n.disk.CloseChecksums(false) // they would hide a mistake of the map
 	image, err := c.w.readDisks(fsys)
 	for off := int64(0); off < n.e.Size() && err == nil; {
 		length, empty := n.disk.ForSnapshots(nil).Extent(off, n.e.Size())

@@ -139,7 +139,7 @@ func (r *recovery) run(ctx context.Context) (torn int64, err error) {
 // hasUnknownStart reports whether neither a link nor its first record tells where a log continues the present one, as
 // after a request for a rotation. A member can still prove to have more of the present log, and recovery cannot go back.
 func (r *recovery) hasUnknownStart(next logfile.Name) bool {
-	return r.confirmedLength(next) < 0 && lineage.ReadFirst(r.chain, next).Record.ID == 0
+	return next.Seq > r.newestKnown().Seq && lineage.ReadFirst(r.chain, next).Record.ID == 0
 }
 
 // nextLog is the log that follows name, zero if there is none. A log with a known length counts even if its file is

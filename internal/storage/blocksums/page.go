@@ -22,7 +22,7 @@ const (
 type page struct {
 	sums    [pageSums]Sum
 	unknown int    // number of sums that are Unknown
-	damaged bool // the file can have other sums, which its next read may return
+	damaged bool   // the file can have other sums, which its next read may return
 	version uint64 // grows with each change
 }
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"math/rand/v2"
 	"sync/atomic"
+	"time"
 
 	"mars/internal/format/logrecord"
 	"mars/internal/storage/extent"
@@ -116,7 +116,7 @@ func (t *Table) Start() error {
 	if t.Active() {
 		return nil
 	}
-	t.label.ID = rand.Uint32()
+	t.label.ID = uint32(time.Now().UnixNano())
 	f, err := t.create()
 	if err != nil {
 		t.hasRemain = true
