@@ -19,8 +19,8 @@ type ChecksumStatus struct {
 type Pacer = disk.Pacer
 
 // FillChecksums computes the checksums that are unknown from the content of the disk, in one pass. If they were dropped,
-// it begins to keep them again. Clients, replay and writeback go on meanwhile. Checksums can still be missing afterwards:
-// at bad sectors, and where they were lost behind the pass.
+// it begins to keep them again. Clients, replay and writeback go on meanwhile. The pass skips bad sectors, and does not
+// return to a block whose checksum becomes unknown later, so checksums can still be missing afterwards.
 //
 // The caller checks that the disk is consistent, and that there is space. In emergency mode it returns ErrDirect.
 func (e *Engine) FillChecksums(ctx context.Context, pace Pacer) error {

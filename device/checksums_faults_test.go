@@ -213,7 +213,7 @@ func TestChecksumsUnderConcurrentUse(t *testing.T) {
 	}
 }
 
-// flip changes a bit of the image behind the back of the engine.
+// flip inverts a bit directly in the image file, so the engine does not update its checksum.
 func (s *servedFile) flip(off int64) error {
 	image, err := os.OpenFile(s.path, os.O_RDWR, 0)
 	if err != nil {

@@ -121,12 +121,13 @@ func (c *checksums) sumOf(block extent.Range) blocksums.Sum {
 
 // isBacked reports whether all of a range is on disks. Writes to other parts are dropped.
 func (d *Disk) isBacked(r extent.Range) bool {
-	return d.each(r.Off, r.Len, func(b *backing, _ volume.Piece) error {
+	err := d.each(r.Off, r.Len, func(b *backing, _ volume.Piece) error {
 		if b == nil {
 			return errEnough
 		}
 		return nil
-	}) == nil
+	})
+	return err == nil
 }
 
 // forget makes the checksums of a range unknown. The lock keeps FillChecksums from storing them again.

@@ -33,19 +33,21 @@ func (w *Writer) FillChecksums(ctx context.Context, pace Pacer) error {
 	}
 	c.coverSlack()
 	var unsynced int64
-	for gap, found := c.table.NextGap(0); found; gap, found = c.table.NextGap(gap.End()) {
-		var read int64
-		var err error
-		if gap, read, err = c.fillStep(gap); err != nil {
+	gap, found := c.table.NextGap(0)
+	for found {
+		passed, read, err := c.fillStep(gap)
+		if err != nil {
 			return err
 		}
 		if err := errors.Join(context.Cause(ctx), pace(ctx, read)); err != nil {
 			return err
 		}
-		if unsynced += read; unsynced >= fillSyncBytes {
+		unsynced += read
+		if unsynced >= fillSyncBytes {
 			unsynced = 0
 			_ = c.table.Sync() // the table is no longer active after an error
 		}
+		gap, found = c.table.NextGap(passed.End())
 	}
 	return c.table.Sync()
 }
@@ -116,10 +118,11 @@ func (c *checksums) fillEmpty(r extent.Range) error {
 func (c *checksums) fillData(r extent.Range) (read int64, err error) {
 	sums := make([]blocksums.Sum, blocksums.Count(r.Len))
 	c.table.Lookup(sums, r.Off)
+	bad := c.dev.BadBlocks().All()
 	var unknown extent.Ranges
 	for i, sum := range sums {
 		block := c.blocksOf(extent.Range{Off: r.Off + int64(i)*BlockSize, Len: 1})
-		if sum == blocksums.Unknown && c.dev.isBacked(block) && !c.dev.BadBlocks().All().Overlaps(block) {
+		if sum == blocksums.Unknown && c.dev.isBacked(block) && !bad.Overlaps(block) {
 			unknown.Add(block)
 		}
 	}

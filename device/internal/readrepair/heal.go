@@ -51,7 +51,8 @@ func (r *Reader) heal(m *disk.Mismatch) blockContent {
 	h := r.newHealing(m)
 	ctx, cancel := context.WithTimeout(r.ctx, r.gracePeriod())
 	defer cancel()
-	if h.best.why = r.ask(ctx, h.request, h.use); h.best.why != nil {
+	if err := r.ask(ctx, h.request, h.use); err != nil {
+		h.best.why = err
 		return r.readAgain(m.Block, h.best)
 	}
 	switch err := r.cfg.Disk.Heal(m, h.best.data); {
@@ -157,7 +158,8 @@ func (r *Reader) checkPresent(p []byte, span extent.Range) error {
 			continue
 		}
 		suspect, _ := r.Doubts(block)
-		if isUnlogged := r.cfg.Index.Unlogged(extent.Ranges{block}).Bytes() == block.Len; isUnlogged && !suspect {
+		isUnlogged := r.cfg.Index.Unlogged(extent.Ranges{block}).Bytes() == block.Len
+		if isUnlogged && !suspect {
 			return mismatch
 		}
 	}

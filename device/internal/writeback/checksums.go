@@ -11,8 +11,9 @@ import (
 )
 
 // checkCutBlocks checks the blocks that a memtable writes only in part, and heals those that are corrupt. It records the
-// ones that no member can heal as lost. That precedes the dirty zone, because a power cut costs the checksums of that
-// zone: corruption that nobody has noticed by then would stay. Later corruption fails its write; see repairEdges.
+// ones that no member can heal as lost. It runs before the cycle publishes its dirty zone, because recovery discards the
+// checksums of that zone, and then cannot detect corruption there. If a block becomes corrupt after this check, its
+// write fails, and repairEdges repairs the block.
 func (w *Writeback) checkCutBlocks(l *extent.Memtable) error {
 	if l.End <= w.announced || !w.cfg.Disk.KeepsChecksums() {
 		return nil
