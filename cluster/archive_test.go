@@ -212,7 +212,7 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 		backup := x
 		backup.target = t.TempDir()
 		order := job.ArchiveOrder{Action: job.ArchiveBackUp, Target: backup.target}
-		x.agree("a equal, b equal, c equal") // so each copy has a vote
+		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		x.writer.flip(5 << 20)
 		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c different odd")
 		at := x.store(1)

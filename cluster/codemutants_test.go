@@ -7,5 +7,5 @@ import (
 )
 
 func TestCodeMutants(t *testing.T) {
-	mutants.Check(t, designationMutants, switchMutants, lastCopyMutants, pitrMutants, resyncFailoverMutants, scrubSumsMutants, siteMutants, keeperMutants, verifyMutants)
+	mutants.Check(t, designationMutants, switchMutants, lastCopyMutants, pitrMutants, resyncFailoverMutants, checksumMutants, siteMutants, keeperMutants, verifyMutants)
 }

@@ -97,6 +97,7 @@ type Config struct {
 	WritebackAge  time.Duration // dirty data older than this is written to the disk
 	DiscardZeroes []string      // patterns (path.Match) of disks that read zeroes after a discard although the kernel does not say so
 	PageCache     int64         // bytes of the page cache that writes to all logs and disks may fill; 0: no limit
+	ChecksumCache int64         // bytes of memory for the checksums of all disks; 0: each is read when it is needed
 	VerifyRate    int64         // bytes per second that scrubs read from all disks together, and repair; 0: no limit
 	IndexMemory   int64         // bytes for the index of dirty data, per resource; writers wait beyond it
 	// DiskGracePeriod is how long a role change waits for a disk that completes no writes, and how long a stopping marsd
@@ -202,6 +203,7 @@ func DefaultConfig(root, node string) Config {
 		SyncInterval:    10 * time.Millisecond,
 		WritebackAge:    2 * time.Second,
 		PageCache:       512 << 20,
+		ChecksumCache:   256 << 20,
 		VerifyRate:      100 << 20,
 		IndexMemory:     128 << 20,
 		DiskGracePeriod: 20 * time.Second,

@@ -45,22 +45,17 @@ func (n *testNode) lastRepair() string {
 	return schema.RepairUndoable.Of("r0", n.name).Get(n.node.tree).Order.String()
 }
 
-// Without evidence a repair changes no copy, also if an earlier scrub has found one of them wrong elsewhere.
+// Without evidence a repair changes no copy.
 func TestRepairDoesNotGuess(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const tie = 6 << 20
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
-		v.agree("a equal, b equal")
-		v.writeBlock(tie+4096, 'X') // so no scrub checksum decides
 		a.flip(tie)
 		b.flip(oldData)
-		a.verify(schema.VerifyCompare, "a different tie, b different changed")
+		a.verify(schema.VerifyCompare, "a different tie, b different tie")
 		a.verify(schema.VerifyRepair, undecided)
-		if b.byteAt(oldData) != 'A' {
-			t.Error("the sector that the scrub checksum decides is not repaired")
-		}
-		if a.byteAt(tie) != 'A'^1 || b.byteAt(tie) != 'A' {
+		if a.byteAt(tie) == b.byteAt(tie) || a.byteAt(oldData) == b.byteAt(oldData) {
 			t.Error("the repair has changed an undecided sector")
 		}
 	})
@@ -71,7 +66,7 @@ func TestRepairDoesNotGuess(t *testing.T) {
 func TestRepairByLog(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off = 5 << 20
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		v.writeBlock(off, 'X')
 		v.writeBlock(off, 'Y')
@@ -97,7 +92,7 @@ func TestRepairByLog(t *testing.T) {
 func TestKeptLogDecides(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off = 5 << 20
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		b.retain()
 		v.writeBlock(off, 'X')
@@ -128,7 +123,7 @@ func TestKeptLogDecides(t *testing.T) {
 func TestRepairKeepsOverwritten(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off, later = 5 << 20, 5<<20 + 8192
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a := v.nodes[0]
 		a.flip(off)
 		a.flip(later)
@@ -166,7 +161,7 @@ func TestUndoKeepsWrongContentBack(t *testing.T) {
 // After a failover, a scrub works and counts as no write.
 func TestVerifyAfterFailover(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b", "c")
+		v := newVoting(t, nil, "a", "b", "c")
 		a, b := v.nodes[0], v.nodes[1]
 		v.writeBlock(0, 'X')
 		a.kill()
@@ -196,7 +191,7 @@ func TestVerifyAfterFailover(t *testing.T) {
 func TestCopyIsNoSecondVote(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off = 5 << 20
-		v := newVerified(t, nil, "a", "b", "c")
+		v := newVoting(t, nil, "a", "b", "c")
 		a, c := v.nodes[0], v.nodes[2]
 		a.flip(off)
 		c.verify(schema.VerifyCompare, "a different odd, b equal, c equal")
@@ -214,7 +209,7 @@ func TestCopyIsNoSecondVote(t *testing.T) {
 func TestRewindAsksWitnesses(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		const off = 5 << 20
-		v := newVerified(t, nil, "a", "b", "c")
+		v := newVoting(t, nil, "a", "b", "c")
 		a, c := v.nodes[0], v.nodes[2]
 		for _, n := range v.nodes {
 			n.retain()

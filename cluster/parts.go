@@ -24,7 +24,7 @@ func (n *Node) workerConfig() worker.Config {
 		DiskGracePeriod: c.DiskGracePeriod, DiskDeadline: c.DiskDeadline, NBDDeadTimeout: c.NBDDeadTimeout,
 		BatchProgress: c.Publish == defaultPublish,
 		Durability:    c.Durability, KernelLogs: c.LogFormat == LogKernel, IndexMemory: c.IndexMemory, SyncSizes: c.SyncSizes,
-		Reserves: c.Reserves, Emergency: c.Emergency, Throttle: c.Throttle,
+		ChecksumCache: c.ChecksumCache, Reserves: c.Reserves, Emergency: c.Emergency, Throttle: c.Throttle,
 		SnapshotDir: c.SnapshotDir, SecretDir: filepath.Dir(c.SecretFile), DiscardZeroes: c.discardZeroes,
 		BlockDevices: c.BlockDevices, FuseDevices: c.FuseDevices,
 	}

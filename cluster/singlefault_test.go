@@ -137,7 +137,7 @@ func TestSingleFaults(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
 		x := newSingleFaults(t)
-		x.agree("a equal, b equal")
+		x.awaitChecksums()
 		places := []func(*testNode){x.inDisk, x.inDisk, x.inLog, x.inSnapshot, x.inSnapshotOfBoth}
 		for i := range 200 {
 			x.unreadable = x.rng.IntN(2) == 0

@@ -58,6 +58,19 @@ func newVerified(t *testing.T, prepare func(*testNode), names ...string) verifie
 	return v
 }
 
+// newVoting is newVerified without checksums, so that only votes and the log tell which copy is right.
+func newVoting(t *testing.T, prepare func(*testNode), names ...string) verified {
+	t.Helper()
+	v := newVerified(t, prepare, names...)
+	v.nodes[0].put(schema.Checksums.Of("r0").To(false))
+	for _, n := range v.nodes {
+		n.await("has no checksums", func() bool {
+			return !schema.Checksums.Of("r0").Get(n.node.tree) && !n.node.workers.Get("r0").Engine().Checksums().Kept
+		})
+	}
+	return v
+}
+
 // slowly makes a scan take four seconds.
 func slowly(n *testNode) { n.cfg.VerifyRate = size / 4 }
 
@@ -178,7 +191,7 @@ func (n *testNode) handOver() *nbdclient.Client {
 func TestVerifyFindsAndRepairs(t *testing.T) { fakeTime(t, testVerifyFindsAndRepairs) }
 
 func testVerifyFindsAndRepairs(t *testing.T) {
-	v := newVerified(t, nil, "a", "b", "c")
+	v := newVoting(t, nil, "a", "b", "c")
 	a, b := v.nodes[0], v.nodes[1]
 	stop := v.load(a)
 	defer stop()
@@ -211,7 +224,7 @@ func testVerifyFindsAndRepairs(t *testing.T) {
 func TestVerifyForce(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b", "c")
+		v := newVoting(t, nil, "a", "b", "c")
 		a := v.nodes[0]
 		a.flip(5 << 20)
 		before := a.logEnd()
@@ -230,7 +243,7 @@ func TestVerifyForce(t *testing.T) {
 func TestVerifyHandoverInRepair(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, slowly, "a", "b", "c")
+		v := newVoting(t, slowly, "a", "b", "c")
 		a, b := v.nodes[0], v.nodes[1]
 		for off := int64(0); off < size/2; off += 64 << 10 { // the repair pauses for two seconds after this range
 			a.flip(off)
@@ -254,7 +267,7 @@ func TestVerifyHandoverInRepair(t *testing.T) {
 func TestVerifyTie(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		b.flip(5 << 20)
 		a.verify(schema.VerifyCompare, "a different tie, b different tie")
@@ -264,7 +277,6 @@ func TestVerifyTie(t *testing.T) {
 			t.Error("the primary has not won")
 		}
 
-		v.writeBlock(6<<20+4096, 'X') // so no digest decides
 		b.flip(6 << 20)
 		a.verify(schema.VerifyCompare, "a different tie, b different tie")
 		b.put("resource-r0/todo-b/attach", "0")
@@ -280,7 +292,7 @@ func TestVerifyTie(t *testing.T) {
 func TestVerifyTieWithAbsentMember(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b", "c")
+		v := newVoting(t, nil, "a", "b", "c")
 		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
 		a.flip(5 << 20)
 		c.stop()
@@ -297,7 +309,7 @@ func TestVerifyTieWithAbsentMember(t *testing.T) {
 func TestFakeSyncWithdrawsProof(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		a.verify(schema.VerifyCompare, "a equal, b equal")
 		b.await("knows its proof", func() bool { return b.verdicts()["b"].Equal != 0 })
@@ -355,7 +367,7 @@ func TestVerifyUnreadable(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
 		disk := new(weakSector)
-		v := newVerified(t, func(n *testNode) {
+		v := newVoting(t, func(n *testNode) {
 			if n.name == "a" {
 				disk.FS, n.cfg.FS = n.cfg.FS.(*eventfs.FS), disk
 			}
@@ -363,7 +375,7 @@ func TestVerifyUnreadable(t *testing.T) {
 		a := v.nodes[0]
 		a.flip(5<<20 + 512)
 		disk.bad.Store(5<<20 + 512)
-		a.verify(schema.VerifyCompare, "a equal, b equal")
+		a.verify(schema.VerifyCompare, "a repaired, b equal")
 		if a.byteAt(5<<20+512) != 'A' {
 			t.Error("the sector does not have the content of b")
 		}
@@ -371,7 +383,7 @@ func TestVerifyUnreadable(t *testing.T) {
 		disk.bad.Store(5<<20 + 512)
 		a.verify(schema.VerifyCompare, "a different unreadable, b unproven alone")
 		disk.stuck.Store(false)
-		a.verify(schema.VerifyRepair, "a equal, b equal")
+		a.verify(schema.VerifyRepair, "a repaired, b equal")
 	})
 }
 
@@ -392,7 +404,7 @@ func TestVerifySkips(t *testing.T) {
 		}},
 	} {
 		runInFakeTime(t, reason, func(t *testing.T) {
-			v := newVerified(t, nil, "a", "b", "c")
+			v := newVoting(t, nil, "a", "b", "c")
 			a := v.nodes[0]
 			a.verify(schema.VerifyCompare, "a equal, b equal, c equal")
 			before := a.verdicts()
@@ -413,9 +425,9 @@ func TestVerifySkips(t *testing.T) {
 func TestVerifyRestartAndHandover(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, func(n *testNode) { n.cfg.VerifyRate = size / 16 }, "a", "b", "c")
+		v := newVoting(t, func(n *testNode) { n.cfg.VerifyRate = size / 16 }, "a", "b", "c")
 		a, b, c := v.nodes[0], v.nodes[1], v.nodes[2]
-		v.agree("a equal, b equal, c equal") // so each copy has a vote
+		a.verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		c.flip(1<<20 + loadEnd)
 		stop := v.load(a)
 		defer stop()
@@ -449,7 +461,7 @@ func TestVerifyRestartAndHandover(t *testing.T) {
 func TestVerifyFailover(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, slowly, "a", "b", "c")
+		v := newVoting(t, slowly, "a", "b", "c")
 		a, b := v.nodes[0], v.nodes[1]
 		b.put("resource-r0/todo-b/connect", "0", "resource-r0/todo-c/connect", "0")
 		time.Sleep(300 * time.Millisecond) // fake time: until both have stopped fetching
@@ -469,7 +481,7 @@ func TestVerifyFailover(t *testing.T) {
 func TestVerifyEnds(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, slowly, "a", "b", "c")
+		v := newVoting(t, slowly, "a", "b", "c")
 		a, c := v.nodes[0], v.nodes[2]
 		token := a.orderVerify(schema.VerifyCompare)
 		c.awaitReading(1)
@@ -494,7 +506,7 @@ func TestVerifyEnds(t *testing.T) {
 func TestVerifySchedule(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a := v.nodes[0]
 		v.nodes[1].put("resource-r0/verify", fmt.Sprint(time.Now().AddDate(1, 0, 0).UnixNano(), ",stop,"), "resource-r0/verify-interval", "20")
 		var proofs []schema.VerifyToken

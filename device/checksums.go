@@ -6,13 +6,22 @@ import (
 	"fmt"
 
 	"mars/device/internal/disk"
+	"mars/internal/storage/badblocks"
 	"mars/internal/storage/extent"
+	"mars/internal/storage/snapshot"
+	"mars/internal/sys/logkey"
 )
 
 // ChecksumStatus tells how far the checksums of EngineConfig.Checksums protect a disk.
 type ChecksumStatus struct {
 	Kept    bool  // writes get checksums; false after they were dropped, until Engine.FillChecksums
 	Covered int64 // bytes of the device that have checksums; it equals the size only if none is missing
+	Bytes   int64 // that the checksums take in the file system of the logs
+}
+
+// Checksums returns that part of the Status, at less cost. It does not block.
+func (e *Engine) Checksums() ChecksumStatus {
+	return ChecksumStatus{Kept: e.disk.KeepsChecksums(), Covered: e.disk.CoveredBytes(), Bytes: e.disk.ChecksumBytes()}
 }
 
 // Pacer is called with the number of bytes that a background job has read. It waits until the job may go on.
@@ -29,12 +38,16 @@ func (e *Engine) FillChecksums(ctx context.Context, pace Pacer) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(e.ctx, func() { cancel(context.Cause(e.ctx)) })()
+	yielding := func(ctx context.Context, bytes int64) error {
+		e.logging.YieldToClientSync(ctx)
+		return pace(ctx, bytes)
+	}
 	err := context.Cause(e.ctx)
 	if err == nil {
-		err = e.diskWriter.FillChecksums(ctx, func(ctx context.Context, bytes int64) error {
-			e.logging.YieldToClientSync(ctx)
-			return pace(ctx, bytes)
-		})
+		err = e.importScrubSums(ctx, yielding)
+	}
+	if err == nil {
+		err = e.diskWriter.FillChecksums(ctx, yielding)
 	}
 	e.rep.Notify()
 	if err != nil {
@@ -47,6 +60,22 @@ func (e *Engine) FillChecksums(ctx context.Context, pace Pacer) error {
 func (e *Engine) DropChecksums(reason string) error {
 	defer e.rep.Notify()
 	return e.disk.DropChecksums(errors.New(reason))
+}
+
+// AcceptBlocks heals the blocks of a range that fail their checksums. Those that no member can heal get the checksum of
+// the content that they have. It reports whether it has accepted any.
+func (e *Engine) AcceptBlocks(r extent.Range) (accepted bool) {
+	for block := range badblocks.Aligned(e.diskWriter.Blocks(r), disk.BlockSize) {
+		content := snapshot.AlignedBuffer(int(block.Len))
+		err := e.disk.ForSnapshots(&e.readRepairer).ReadDirect(content, block.Off)
+		mismatch, isCorrupt := errors.AsType[*disk.Mismatch](err)
+		if isCorrupt && mismatch.Found != nil && e.disk.Heal(mismatch, mismatch.Found) == nil {
+			e.rep.Log.Warn("a block that did not match its checksum was accepted as it is",
+				logkey.Because, "a forced repair has chosen this copy", "offset", block.Off)
+			accepted = true
+		}
+	}
+	return accepted
 }
 
 // closeChecksums is called when nothing writes to the disk. clean: the disk has everything.

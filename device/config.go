@@ -12,9 +12,9 @@ import (
 	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
 	"mars/internal/storage/blocksums"
+	"mars/internal/storage/editsign"
 	"mars/internal/storage/emptymap"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/window"
@@ -96,7 +96,7 @@ type EngineConfig struct {
 	Fingerprint *Fingerprint             // digests that recognise the disk; nil: not collected
 	Empty       emptymap.Owner           // for the map of empty ranges of block devices; zero: none is kept
 	Checksums   blocksums.Config         // for the checksum of each block, which Empty identifies, too; zero: none are kept
-	ScrubSums   *scrubsums.Store         // for the scrub checksums; nil: there are none
+	EditSigns   *editsign.Store          // notices an edit of the closed disk; nil: nothing does
 	Lineage     *lineage.Tracker         // checks and records what each log continues; nil: neither is done
 	Snapshots   *snapshot.Store          // keeps the old content of the disk for snapshots; nil: there are none
 	PageCache   *pagecache.Budget        // limits what writes to Disk leave in the page cache, and sizes the steps of writeback; nil: no limit

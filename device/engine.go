@@ -103,13 +103,11 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 		e.closeChecksums(false)
 		return nil, fmt.Errorf("open engine: resource %s: %w", cfg.Resource, err)
 	}
-	beforeOverwrite = e.connectScrubSums(beforeOverwrite)
+	beforeOverwrite = e.trackUnloggedWrites(beforeOverwrite)
 	e.assemble(from, dirtyEnd, beforeOverwrite)
-	e.attachScrubSums(from, dirtyEnd)
-	// The probe changes the times that the checksum store has just compared. If the disk hangs, its status reports
-	// that.
+	e.attachEditSigns(from, dirtyEnd)
+	// The probe changes the times of the images, which were just compared. If the disk hangs, its status reports that.
 	_ = e.disk.ProbeImages()
-	e.noteIdle(from.Offset, dirtyEnd)
 	follower{e}.limitMemtables()
 	for _, loop := range []func(){e.writes.Run, e.replay.Run, e.wb.Run, e.prober.run} {
 		e.wg.Go(loop)
@@ -213,7 +211,7 @@ func (e *Engine) stop(clean bool) {
 	e.confirm.Close(report.ErrClosed)
 	e.diskWriter.CloseEmpty(clean) // first, so that the snapshots sample the same blocks as at their next Attach
 	e.detachSnapshots()
-	e.detachScrubSums(clean)
+	e.detachEditSigns(clean)
 	e.closeChecksums(clean)
 	if clean {
 		e.diskWriter.SaveSectors()

@@ -29,9 +29,7 @@ func (f follower) limitMemtables() {
 
 func (f follower) BeforeMemtable(l *extent.Memtable) error {
 	f.e.readRepair.BeforeMemtable(l)
-	if scrubSums := f.e.cfg.ScrubSums; scrubSums != nil {
-		scrubSums.Writing(l.Extents.Ranges())
-	}
+	f.e.cfg.EditSigns.ScrubSums().Writing(l.Extents.Ranges())
 	if f.window() == nil {
 		return nil
 	}
@@ -98,9 +96,6 @@ func (f follower) AtBarrier(token string, at logfile.Position, exact bool) error
 	spec, wanted := e.cfg.AtMark(token)
 	if !wanted {
 		return nil
-	}
-	if scrubSums := e.cfg.ScrubSums; scrubSums != nil {
-		scrubSums.Barrier(token, e.onBranch(at.Log, at.Offset), e.Size())
 	}
 	err := e.disk.Truncated()
 	if err == nil {

@@ -72,7 +72,8 @@ func (e *Engine) AnswerQuery(ctx context.Context, q blockquery.SyncQuery, dst []
 		if err := e.checkRange(0, q.Ranges[len(q.Ranges)-1].End()); err != nil {
 			return err
 		}
-		answer, err = e.syncSource(ctx).Answer(ctx, q, dst)
+		source := syncer.Content{ReadAt: e.ReadAt, FindBadBlocks: e.findBadBlocks, Extent: e.intactExtent}
+		answer, err = source.Answer(ctx, q, dst)
 		return err
 	})
 	return answer, end, err

@@ -124,7 +124,7 @@ func (e *Engine) checkRange(off, length int64) error {
 // and makes the log durable up to there: a peer must not get data that this node can still lose (promise P5). In
 // emergency mode there is no such position, and it returns ErrDirect.
 func (e *Engine) ReadStable(ctx context.Context, p []byte, off int64) (end logfile.Position, err error) {
-	return e.writes.Stable(ctx, func() error { return e.syncSource(ctx).ReadAt(p, off) })
+	return e.writes.Stable(ctx, func() error { return e.ReadAt(p, off) })
 }
 
 // ZerosStable returns how many bytes from off on, at most length, are known to be zero without reading them. The

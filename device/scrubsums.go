@@ -2,39 +2,26 @@ package device
 
 import (
 	"context"
+	"errors"
 	"iter"
 
 	"mars/device/internal/disk"
-	"mars/device/internal/syncer"
-	"mars/internal/format/lineage"
-	"mars/internal/storage/emptymap"
-	"mars/internal/storage/extent"
 	"mars/internal/storage/scrubsums"
-	"mars/logfile"
+	"mars/internal/storage/snapshot"
 )
 
-// This file tells the store of scrub checksums about each change of the disk, and lets it check the source of a resync.
+// This file turns the scrub checksums that the versions 0.6 and 0.7 have stored into block checksums. Otherwise the
+// first block checksums would cover the corruption that has happened since the last scrub.
 
-// onBranch returns a position with the identity of its log. An empty log has none yet.
-func (e *Engine) onBranch(log logfile.Name, offset int64) lineage.LogPoint {
-	at := lineage.LogPoint{Position: logfile.Position{Log: log, Offset: offset}}
-	if offset > 0 {
-		record, _ := e.cfg.Lineage.Record(log)
-		at.ID = record.ID
-	}
-	return at
-}
-
-// connectScrubSums lets the checksum store see each position of the disk. It returns the hook that tells it of unlogged
-// writes and then calls next, which may be nil.
-func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
-	if e.cfg.ScrubSums == nil {
+// trackUnloggedWrites returns the hook that tells the scrub checksums of the writes that no memtable has, and then
+// calls next, which may be nil.
+func (e *Engine) trackUnloggedWrites(next disk.Hook) disk.Hook {
+	if e.cfg.EditSigns == nil {
 		return next
 	}
-	e.cfg.Positions = scrubSumsCheckpointer{e.cfg.Positions, e}
 	return func(why disk.Cause, ranges iter.Seq2[int64, int64]) error {
-		if why == disk.ByEmergency || why == disk.ByFullSync {
-			e.cfg.ScrubSums.WritingUnlogged(ranges)
+		if why != disk.ByWriteback {
+			e.cfg.EditSigns.ScrubSums().Writing(ranges)
 		}
 		if next == nil {
 			return nil
@@ -43,91 +30,93 @@ func (e *Engine) connectScrubSums(next disk.Hook) disk.Hook {
 	}
 }
 
-// attachScrubSums is called when the parts exist, and before they run.
-func (e *Engine) attachScrubSums(from logfile.Position, dirtyEnd int64) {
-	if l := e.cfg.ScrubSums; l != nil {
-		l.Attach(scrubSumsDisk{e}, e.onBranch(from.Log, max(from.Offset, dirtyEnd)), e.cfg.Empty.Unlogged || e.cfg.Empty.Replaced)
+// maxMisses is the number of chunks in a row that no member has right, after which none is asked any more. Otherwise a
+// disk that has changed everywhere would cost a round trip for each chunk.
+const maxMisses = 32
+
+// scrubSumsImport is one pass over the scrub checksums.
+type scrubSumsImport struct {
+	*Engine
+	table  *scrubsums.Table
+	buf    []byte
+	misses int
+}
+
+// importScrubSums gives each chunk that has a scrub checksum the block checksums of its verified content, and then
+// removes the scrub checksums.
+func (e *Engine) importScrubSums(ctx context.Context, pace Pacer) error {
+	pass := scrubSumsImport{Engine: e, table: e.cfg.EditSigns.ScrubSums()}
+	if pass.table == nil {
+		return nil
 	}
-}
-
-// noteIdle saves the times of the image files with the scrub checksums, unless writeback has yet to finish a dirty
-// zone.
-func (e *Engine) noteIdle(offset, dirtyEnd int64) {
-	if l := e.cfg.ScrubSums; l != nil && dirtyEnd <= offset {
-		l.Idle()
+	for d := range pass.table.Digests() {
+		if !e.disk.KeepsChecksums() {
+			break
+		}
+		if !pass.needs(d) {
+			continue
+		}
+		if err := errors.Join(pass.importChunk(ctx, d), context.Cause(ctx), pace(ctx, d.Len)); err != nil {
+			return err
+		}
 	}
-}
-
-// detachScrubSums is called when nothing writes to the disk. clean: the disk has everything.
-func (e *Engine) detachScrubSums(clean bool) {
-	if l := e.cfg.ScrubSums; l != nil {
-		l.Detach(clean)
+	if err := e.disk.SyncChecksums(); err != nil {
+		return err
 	}
+	e.cfg.EditSigns.DiscardScrubSums()
+	return nil
 }
 
-// scrubSumsCheckpointer lets the checksum store save the changed ranges before a position is published.
-type scrubSumsCheckpointer struct {
-	PositionStore
-	e *Engine
-}
-
-func (j scrubSumsCheckpointer) Dirty(log logfile.Name, min, end int64) error {
-	j.e.cfg.ScrubSums.Move(j.e.onBranch(log, end))
-	return j.PositionStore.Dirty(log, min, end)
-}
-
-func (j scrubSumsCheckpointer) Checkpoint(log logfile.Name, min, end int64) error {
-	j.e.cfg.ScrubSums.Move(j.e.onBranch(log, end))
-	j.e.cfg.ScrubSums.Settle()
-	j.e.noteIdle(min, end)
-	return j.PositionStore.Checkpoint(log, min, end)
-}
-
-// scrubSumsDisk is the scrubsums.Disk of an engine.
-type scrubSumsDisk struct{ e *Engine }
-
-func (d scrubSumsDisk) Identity() string {
-	return d.e.disk.Identity(d.e.cfg.Empty)
-}
-
-func (d scrubSumsDisk) OfflineFingerprint() (emptymap.OfflineFingerprint, error) {
-	return d.e.disk.OfflineFingerprints()
-}
-
-func (d scrubSumsDisk) Images() ([]scrubsums.ImageTimes, error) { return d.e.disk.ImageTimes() }
-
-func (d scrubSumsDisk) FinalImages() ([]scrubsums.ImageTimes, error) {
-	return d.e.disk.FinalImageTimes()
-}
-
-func (d scrubSumsDisk) Heads() extent.Ranges { return disk.Heads(d.e.Layout()) }
-
-func (d scrubSumsDisk) HasPresent(r extent.Range) bool {
-	for piece := range d.e.Layout().Pieces(r.Off, r.Len) {
+// needs reports whether a chunk has to be read.
+func (x *scrubSumsImport) needs(d scrubsums.Digest) bool {
+	if d.End() > x.Size() || x.disk.IsChecked(d.Range) || x.disk.BadBlocks().All().Overlaps(d.Range) {
+		return false
+	}
+	for piece := range x.Layout().Pieces(d.Off, d.Len) {
 		if piece.Hole {
 			return false
 		}
 	}
-	return d.e.idx.Unlogged(extent.Ranges{r}).Bytes() == r.Len
+	length, zero := x.intactExtent(d.Off, d.End())
+	isStillEmpty := d.IsZero() && zero && length == d.Len
+	return !isStillEmpty
 }
 
-// presentContent is the scrubsums.Content of a device.
-type presentContent struct{ *Engine }
-
-func (c presentContent) Extent(off, end int64) (length int64, zero bool, err error) {
-	length, zero = c.intactExtent(off, end)
-	return length, zero, nil
-}
-
-// syncSource returns the device as the resync of another member reads it.
-func (e *Engine) syncSource(ctx context.Context) syncer.Content {
-	checked := e.cfg.ScrubSums.CheckDevice(ctx, presentContent{e})
-	return syncer.Content{
-		ReadAt:        checked.ReadAt,
-		FindBadBlocks: e.findBadBlocks,
-		Extent: func(off, end int64) (int64, bool) {
-			length, zero, _ := checked.Extent(off, end) // presentContent returns no error
-			return length, zero
-		},
+// importChunk stores the checksums of a chunk. If the chunk has changed, these are the checksums of the content that a
+// member still has, so that the next read heals it.
+func (x *scrubSumsImport) importChunk(ctx context.Context, d scrubsums.Digest) error {
+	if int64(len(x.buf)) < d.Len {
+		x.buf = snapshot.AlignedBuffer(int(d.Len))
 	}
+	chunk := x.buf[:d.Len]
+	own := x.disk.ForSnapshots(&x.readRepairer)
+	if err := own.ReadDirect(chunk, d.Off); err != nil {
+		if x.disk.IsBadSector(err) {
+			return nil // the fill passes the rest of the chunk
+		}
+		return err
+	}
+	isUnwritten := func() bool { return x.table.IsUnwritten(d.Range) }
+	isIntact := d.Matches(chunk)
+	if !isIntact && (!isUnwritten() || !x.fetchVerified(ctx, d, chunk)) {
+		return nil
+	}
+	if err := x.disk.AssumeContent(chunk, d.Off, isUnwritten); err != nil || isIntact {
+		return err
+	}
+	_ = own.ReadDirect(chunk, d.Off) // a block that cannot be healed now is recorded as bad, and is tried again
+	return nil
+}
+
+// fetchVerified replaces the content of a changed chunk by that with its digest, and reports whether a member has it.
+func (x *scrubSumsImport) fetchVerified(ctx context.Context, d scrubsums.Digest, chunk []byte) bool {
+	if x.misses < maxMisses && x.readRepair.FetchMatching(ctx, chunk, d.Off, d.Matches) {
+		x.misses = 0
+		return true
+	}
+	x.misses++
+	if ctx.Err() == nil && x.table.IsUnwritten(d.Range) {
+		x.cfg.EditSigns.NoteChange(d.Range)
+	}
+	return false
 }

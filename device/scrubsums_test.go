@@ -1,154 +1,164 @@
 package device
 
 import (
-	"bytes"
-	"context"
-	"errors"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
 	"log/slog"
+	"slices"
+	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
-	"mars/device/nbd"
+	"mars/internal/storage/editsign"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/scrubsums"
-	"mars/internal/storage/snapshot"
+	"mars/internal/sys/vfs"
 )
 
-const agreedSize = 6 * scrubsums.MinChunk
+const (
+	closedDiskPath = logDir + "/local-a/agreed-writes"
+	scrubSumsPath  = logDir + "/local-a/agreed"
+)
 
-// agreedWorld is a primary with scrub checksums. It is the scrubsums.Cluster of their store, with a member that stays
-// at the last scrub.
-type agreedWorld struct {
+// watched is a member whose engine looks for signs of an edit.
+type watched struct {
 	*world
-	scrubSums *scrubsums.Store
-	verified  []byte
+	signs   int
+	changed extent.Ranges
 }
 
-func newAgreedWorld(t *testing.T) *agreedWorld {
-	w := &agreedWorld{world: newWorld(t, 1, agreedSize, bytes.Repeat([]byte{'A'}, agreedSize), nil)}
-	w.close()
-	const dir = logDir + "/local-a"
-	log := slog.New(slog.DiscardHandler)
-	store := snapshot.Open(snapshot.Config{FS: w.fs, StateDir: dir, Log: log})
-	t.Cleanup(func() { store.Close() })
-	w.scrubSums = scrubsums.New(scrubsums.Config{FS: w.fs, Log: log, Cluster: w,
-		Record: dir + "/writes", Remembered: dir + "/agreed", Scanned: dir + "/scan", Temporary: dir + "/new"})
+// watch closes the disk of a member so that it has a record.
+func watch(w *world) *watched {
+	x := &watched{world: w}
+	signs := editsign.New(editsign.Config{
+		FS: w.fs, Log: slog.New(slog.DiscardHandler), Record: closedDiskPath, ScrubSums: []string{scrubSumsPath},
+		NoteEdit: func() { x.signs++ }, NoteChange: func(chunk extent.Range) { x.changed.Add(chunk) },
+	})
+	tune := w.tune
 	w.tune = func(c *EngineConfig) {
-		lazyWriteback(c)
-		c.Snapshots = store
-		c.ScrubSums = w.scrubSums
-		c.AtMark = func(token string) (snapshot.Spec, bool) { return snapshot.Spec{Name: token}, true }
+		tune(c)
+		c.EditSigns = signs
 	}
-	w.open()
-	w.primary()
-	return w
-}
-
-func (w *agreedWorld) MayJudge() bool { return false }
-
-func (w *agreedWorld) NoteEdit() {}
-
-func (w *agreedWorld) Overrule(extent.Range) bool { return false }
-
-func (w *agreedWorld) Replace(_ context.Context, p []byte, off int64, isRight func() bool) bool {
-	copy(p, w.verified[off:])
-	return isRight()
-}
-
-func (w *agreedWorld) verify() {
-	_, err := w.e.Mark(w.t.Context(), "m")
-	must(w.t, errors.Join(err, w.e.WriteBack(w.t.Context())))
-	w.verified = w.diskContent()
-	sums := w.scrubSums.Scan("m", 1, agreedSize)
-	for r := range (extent.Ranges{{Len: agreedSize}}).Pieces(scrubsums.MinChunk) {
-		sums.Add(r, scrubsums.NewHasher(1).SumOf(w.verified[r.Off:r.End()], r.Off))
-	}
-	must(w.t, errors.Join(sums.Close(), w.scrubSums.Adopt("m", nil, false)))
-}
-
-func (w *agreedWorld) synced() []byte {
-	data := make([]byte, agreedSize)
-	must(w.t, w.e.syncSource(w.t.Context()).ReadAt(data, 0))
-	return data
-}
-
-// A resync gets each write since the scrub and no flipped bit, also after another log, a restart and a kill.
-func TestSyncSourceIsChecked(t *testing.T) {
-	w := newAgreedWorld(t)
-	w.verify()
-	want := w.content()
-	w.flip(agreedSize - 1)
-	for i, stop := range []func(){w.close, func() { w.e.abandon(); w.close() }} {
-		off := int64(2*i) * scrubsums.MinChunk
-		for _, op := range []nbd.Op{write(off, 1, 512), {Kind: nbd.OpTrim, Off: off + scrubsums.MinChunk, Len: 4096}} {
-			w.rotate()
-			apply(want, &op)
-			must(t, w.e.Submit([]nbd.Op{op}))
-			must(t, diff(w.synced(), want))
-		}
-		stop()
-		w.open()
-		w.primary()
-		must(t, w.e.WriteBack(t.Context()))
-		must(t, diff(w.synced(), want))
-	}
-}
-
-// A logged write to the superblock does not look like an fsck.
-func TestCrashKeepsDigests(t *testing.T) {
-	w := newAgreedWorld(t)
-	w.verify()
-	w.writeBack(write(1024, 1, 512))
-	want := w.content()
-	w.e.abandon()
 	w.close()
-	w.flip(agreedSize - 1)
 	w.open()
-	must(t, diff(w.synced(), want))
+	w.close()
+	return x
 }
 
-func TestUnloggedWritesVoidDigests(t *testing.T) {
-	for cause, change := range map[string]func(*agreedWorld){
-		"emergency mode": func(w *agreedWorld) {
-			must(t, w.e.StartBypass(t.Context(), name(gapSeq, "a"), func() error { return nil }))
-			must(t, w.e.Submit([]nbd.Op{write(0, 1, 512)}))
-		},
-		"fsck after a crash": func(w *agreedWorld) {
-			w.writeBack(write(0, 1, 512))
-			w.e.abandon()
-			w.close()
-			w.flip(1024)
-			w.flip(agreedSize - 1)
-			w.open()
-		},
-		"fsck": func(w *agreedWorld) {
-			w.close()
-			w.flip(1024)
-			w.flip(agreedSize - 1)
-			w.open()
-		},
-	} {
-		w := newAgreedWorld(t)
-		w.verify()
-		change(w)
-		if err := diff(w.synced(), w.diskContent()); err != nil {
-			t.Errorf("a digest has reverted the writes of %s: %v", cause, err)
+// leaveScrubSums turns the files of a closed disk into those of version 0.7, whose scrub has found a content.
+func (x *watched) leaveScrubSums(content []byte) {
+	le, castagnoli := binary.LittleEndian, crc32.MakeTable(crc32.Castagnoli)
+	const key, barrier = 5, "7"
+	header := le.AppendUint64(le.AppendUint64(le.AppendUint32([]byte("MARSsums"), 1), uint64(len(content))), key)
+	header = append(append(header, barrier...), make([]byte, 31)...)
+	seed := crc32.Checksum(header, castagnoli)
+	chunks := (len(content) + scrubsums.MinChunk - 1) / scrubsums.MinChunk
+	frame := le.AppendUint32(le.AppendUint64(nil, uint64(chunks)), uint32(chunks))
+	for r := range (extent.Ranges{{Len: int64(len(content))}}).Pieces(scrubsums.MinChunk) {
+		frame = le.AppendUint64(frame, uint64(scrubsums.NewHasher(key).SumOf(content[r.Off:r.End()], r.Off)))
+	}
+	table := slices.Concat(le.AppendUint32(header, seed), le.AppendUint32(frame, crc32.Update(seed, castagnoli, frame)))
+	must(x.t, vfs.WriteFile(x.fs, scrubSumsPath, table, true))
+
+	stored, err := x.fs.ReadFile(closedDiskPath)
+	must(x.t, err)
+	_, line, _ := strings.Cut(strings.TrimSpace(string(stored)), " ")
+	line = strings.Replace(line, `"periods":null`, fmt.Sprintf(`"periods":[{"mark":%q,"size":%d}]`, barrier, len(content)), 1)
+	must(x.t, vfs.WriteFile(x.fs, closedDiskPath, fmt.Appendf(nil, "%08x %s\n", crc32.Checksum([]byte(line), castagnoli), line), true))
+	must(x.t, x.fs.Remove(checksumsPath+"-index"))
+}
+
+// upgrade returns a pair whose primary has scrub checksums, and no block checksums yet.
+func upgrade(t *testing.T) (*pair, *watched, []byte) {
+	p, want := newCheckedPair(t)
+	x := watch(p.a)
+	x.leaveScrubSums(want)
+	x.open()
+	x.primary()
+	return p, x, want
+}
+
+// The first checksums of a disk do not cover a bit that has flipped since the last scrub of version 0.7.
+func TestScrubSumsHealOlderCorruption(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, x, want := upgrade(t)
+		x.flip(rottenByte)
+		x.fillChecksums()
+		x.wantCounts(1, 0)
+		must(t, diff(x.diskContent(), want))
+		if _, err := x.fs.Lstat(scrubSumsPath); err == nil || x.changed != nil {
+			t.Errorf("the scrub checksums still exist, or %v count as changed", x.changed)
 		}
+	})
+}
+
+// A write to a part of a block leaves its checksum unknown. The replica that lacks this write must not revert it.
+func TestScrubSumsRevertNoWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, x, _ := upgrade(t)
+		x.writeBack(write(rottenBlock, 2, 512))
+		want := x.content()
+		x.fillChecksums()
+		x.wantCounts(0, 0)
+		must(t, diff(x.content(), want))
+		if x.changed != nil {
+			t.Errorf("%v count as changed", x.changed)
+		}
+	})
+}
+
+// A chunk that no member has as it was verified is reported, and stays readable.
+func TestScrubSumsReportUnhealableChunk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, x, _ := upgrade(t)
+		must(t, p.b.e.DropChecksums("test"))
+		x.flip(rottenByte)
+		p.b.flip(rottenByte)
+		x.fillChecksums()
+		must(t, diff(x.content(), x.diskContent()))
+		if !x.changed.Overlaps(extent.Range{Off: rottenByte, Len: 1}) {
+			t.Errorf("only %v count as changed", x.changed)
+		}
+	})
+}
+
+// An edit is reverted as a whole if each block has a checksum. Otherwise it stays as a whole.
+func TestEditIsNeverHalfReverted(t *testing.T) {
+	for _, isComplete := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			p, want := newCheckedPair(t)
+			if !isComplete {
+				p.a.e.diskWriter.ForgetChecksums(func(yield func(int64, int64) bool) { yield(0, 4096) })
+			}
+			x := watch(p.a)
+			x.flip(1024)
+			x.flip(rottenByte)
+			if !isComplete {
+				want = x.diskContent()
+			}
+			x.open()
+			x.primary()
+			if err := diff(x.content(), want); err != nil || x.signs != 1 {
+				t.Errorf("with complete checksums (%v) there are %d signs, and the content is: %v", isComplete, x.signs, err)
+			}
+		})
 	}
 }
 
-// The digests correct a snapshot only where it has the content of the disk.
-func TestSnapshotIsChecked(t *testing.T) {
-	w := newAgreedWorld(t)
-	want := w.content()
-	snap, err := w.e.TakeSnapshot(t.Context(), snapshot.Spec{Name: "s", Writable: true})
-	must(t, err)
-	own := want[scrubsums.MinChunk+8192:][:4096]
-	own[0] = 'W'
-	must(t, snap.WriteAt(own, scrubsums.MinChunk+8192))
-	must(t, w.e.Submit([]nbd.Op{write(8192, 1, 512)}))
-	w.verify()
-	w.flip(agreedSize - 1)
-	got := make([]byte, agreedSize)
-	must(t, w.scrubSums.CheckSnapshot(t.Context(), snap, nil).ReadAt(got, 0))
-	must(t, diff(got, want))
+// Only a block that no member can heal is accepted as it is.
+func TestAcceptBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, want := newCheckedPair(t)
+		p.a.flip(100)
+		p.a.flip(rottenByte)
+		p.b.flip(rottenByte + 1)
+		wantErr(t, p.a.e.ReadAt(make([]byte, 1), rottenByte), syscall.EIO, "does not match its checksum")
+		want[rottenByte] = p.a.diskContent()[rottenByte]
+		if !p.a.e.AcceptBlocks(extent.Range{Len: p.a.e.Size()}) || p.a.e.BadBlocks() != nil {
+			t.Errorf("no block was accepted, or %v stay bad", p.a.e.BadBlocks())
+		}
+		must(t, diff(p.a.content(), want))
+	})
 }

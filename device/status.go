@@ -44,6 +44,7 @@ type Counters struct {
 	WriterWaited            time.Duration
 	ReplicaReads            int64 // reads of clients that a replica has answered
 	HealedBytes             int64 // of bad or corrupt blocks and damaged records that were rewritten
+	HealedDiskBytes         int64 // the part of HealedBytes that was on the disk
 	HealedBlocks            int64 // blocks that did not match their checksums, and were rewritten
 	CorrectedChecksums      int64 // blocks whose checksums were wrong instead
 }
@@ -100,7 +101,7 @@ func (e *Engine) Status() Status {
 	s.Growth = e.grow.snapshot()
 	s.Growth.ReplayWaits = e.replay.WaitsForGrowth()
 	s.Growth.Record = e.replay.AwaitedLayout()
-	s.Checksums = ChecksumStatus{Kept: e.disk.KeepsChecksums(), Covered: e.disk.CoveredBytes()}
+	s.Checksums = e.Checksums()
 	s.Throttled = e.throttled()
 	s.RewindMark = e.idx.HasBarrier(snapshot.IsRewindBarrier)
 	s.LogFull, s.LogErr = e.logging.Failure()
@@ -153,7 +154,7 @@ func readCounters(c *report.Counters) Counters {
 		Cycles: c.Cycles.Load(), FailedCycles: c.FailedCycles.Load(),
 		SyncSame: c.SyncSame.Load(), SyncDifferent: c.SyncDifferent.Load(), SyncRepeated: c.SyncRepeated.Load(),
 		DirectBytes: c.DirectBytes.Load(), ReplicaReads: c.ReplicaReads.Load(), HealedBytes: c.RepairedBytes.Load(),
-		HealedBlocks: c.HealedBlocks.Load(), CorrectedChecksums: c.CorrectedChecksums.Load(),
+		HealedDiskBytes: c.RepairedDiskBytes.Load(), HealedBlocks: c.HealedBlocks.Load(), CorrectedChecksums: c.CorrectedChecksums.Load(),
 		WriterWaits: c.WriterWaits.Load(), WriterWaited: time.Duration(c.WriterWaited.Load()),
 	}
 }

@@ -14,7 +14,7 @@ import (
 // VerifyOptions are the options of Verify. A large disk needs a longer Timeout than the default.
 type VerifyOptions struct {
 	Options
-	// Repair corrects the sectors for which a scrub checksum, the majority or the log tells the right content. It changes
+	// Repair corrects the sectors for which the majority or the log tells the right content. It changes
 	// no other sector, and Verify then fails with CodeDifferent. With Force the content of the primary always wins.
 	Repair bool
 	// From names the member whose content always wins in a repair. Only From and Force accept a change of all copies.

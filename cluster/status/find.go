@@ -75,6 +75,7 @@ func (x *finder) find() {
 	findPolicies(x)
 	findBadBlocks(x, r.Lost)
 	findVerify(x, r.Verify)
+	findChecksums(x, r.Checksums)
 	findCopies(x, r.Copies)
 	findOtherPools(x, r.Copies)
 	findUnconfigured(x)

@@ -29,6 +29,7 @@ var judges = map[setting.Evidence]func(judge, *desired.Key) setting.Judgment{
 	setting.ByDurability:     judge.durability,
 	setting.ByStandbys:       judge.standbys,
 	setting.ByProofs:         judge.proofs,
+	setting.ByChecksums:      judge.checksums,
 	setting.ByRecoveryWindow: judge.pitr,
 	setting.ByArchive:        judge.archive,
 	setting.ByService:        judge.service,

@@ -66,6 +66,7 @@ type Report struct {
 	Timelines  []TimelineReport     `json:"timelines,omitempty"`   // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
+	Checksums  []ChecksumReport     `json:"checksums,omitempty"`  // of the consistent copies
 	Verify     *schema.VerifyReport `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // the operations that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
@@ -226,6 +227,7 @@ func (c *Context) Report(host string) *Report {
 	r.addSplit(c)
 	r.Forecasts = forecasts(c, r.Members)
 	r.Lost = badBlocks(c, r.Members)
+	r.Checksums = checksums(c, r.Members)
 	r.AutoFailover = autoFailover(c, r.Members)
 	r.Service = Service(c, r.Members)
 	r.Drills = c.drills(r.Members)

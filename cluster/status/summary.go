@@ -85,6 +85,7 @@ type ResourceSummary struct {
 	Timelines  []TimelineReport     `json:"timelines,omitempty"`   // of the members with retention
 	Archives   []ArchiveReport      `json:"archives,omitempty"`
 	Openings   []OpeningReport      `json:"openings,omitempty"`
+	Checksums  []ChecksumReport     `json:"checksums,omitempty"`  // of the consistent copies
 	Verify     *schema.VerifyReport `json:"verify,omitempty"`     // missing before the first verify
 	Operations []OperationReport    `json:"operations,omitempty"` // the operations that have begun and not ended
 	Copies     *CopiesReport        `json:"copies,omitempty"`     // missing if no number was asked for
@@ -219,6 +220,7 @@ func (c *Context) Summary(resources []string) *Summary {
 		sum.Rehearsals = r.Rehearsals
 		sum.Timelines = r.Timelines
 		sum.Verify = r.Verify
+		sum.Checksums = r.Checksums
 		sum.Archives = r.Archives
 		sum.Openings = r.Openings
 		sum.Volumes = one.volumesOf(sum.Members)

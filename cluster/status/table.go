@@ -14,7 +14,7 @@ func init() {
 		replicationConditions, forecastConditions, saturationConditions, roleConditions,
 		volumeConditions, pitrConditions, archiveConditions, policyConditions,
 		targetConditions, unfinishedConditions, drainConditions, badBlockConditions,
-		verifyConditions, poolConditions, absenceConditions, admissionConditions,
+		verifyConditions, checksumConditions, poolConditions, absenceConditions, admissionConditions,
 		attachmentConditions, replicaConditions, autoFailoverConditions, serviceConditions,
 		notifyConditions,
 	) {

@@ -18,8 +18,8 @@ var (
 	condContentChanged = verifyConditions.add("content-changed", Warning, "",
 		"the copy of {member} has changed without a write in {ranges}",
 		"its disk has corrupted these data, or another program has written there. "+
-			"The action restores the content that the last scrub has confirmed. "+
-			"If no member has that content, it changes nothing: check these data, and write them again or accept them with --from {member}",
+			"The action restores the content of the majority or of the log. "+
+			"If neither has other content, it changes nothing: check these data, and write them again or accept them with --from {member}",
 		"marsadm verify --repair {res}", "{host}")
 	condCopiesDiffer = verifyConditions.add("copies-differ", Critical, "",
 		"the copies of {members} differ in {ranges}, and no majority tells which one is right",

@@ -68,7 +68,7 @@ func isClosedForEdit(x *finder, host string) bool {
 	return closes && member.Read(x.Tree, x.Res, host).Has(member.OtherDisk)
 }
 
-// findChanged reports a copy that contradicts its scrub checksums.
+// findChanged reports a copy that has contradicted the scrub checksums of an earlier version.
 func findChanged(x *finder, member string) {
 	change := defectReport(x.Tree, x.Res, verifystate.Changed(x.Tree, x.Res, member))
 	if change != nil {

@@ -19,10 +19,12 @@ import (
 const overdueIntervals = 2
 
 // Verify returns when each copy was last proven equal, and the progress of a running scrub. It returns nil if no
-// scrub of the resource was ever requested or scheduled.
+// scrub of the resource was ever requested, and it has no interval of its own.
 func (c *Context) Verify() *schema.VerifyReport {
-	state, interval := verifystate.Read(c.Tree, c.Resource()), schema.VerifyInterval.Of(c.Resource()).Get(c.Tree)
-	if state.Latest().Token == 0 && interval <= 0 {
+	state, schedule := verifystate.Read(c.Tree, c.Resource()), schema.VerifyInterval.Of(c.Resource())
+	interval := schedule.Get(c.Tree)
+	hasOwnSchedule := interval > 0 && schedule.Exists(c.Tree)
+	if state.Latest().Token == 0 && !hasOwnSchedule {
 		return nil
 	}
 	r := &schema.VerifyReport{Phase: schema.PhaseIdle, Copies: []schema.VerifiedCopy{}}

@@ -118,17 +118,10 @@ func Backup(ctx context.Context, s *control.Session, t ArchiveTarget, maxAge *ti
 		return refusal.New("systemctl reload marsd, or give --force", "marsd on %s is of a release without --full", s.Node)
 	}
 	warnChangedSource(s)
-	var errs []error
-	if stored.HasWrongBlocks {
-		errs = append(errs, wrongBlocksError("the backup"))
-	}
 	if stored.LostBytes > 0 {
-		errs = append(errs, refusal.Salvaged.New("marsadm why lists the lost ranges; keep the older backups, which can have them",
-			"the backup lacks %s that no member can read, so its restore needs --salvage", wording.SizeText(stored.LostBytes)))
-	}
-	if damaged := refusal.Join(errs); damaged != nil {
 		_ = reportStale(s.Consenting(), stored) // it only warns, so that the damage decides the exit code
-		return damaged
+		return refusal.Salvaged.New("marsadm why lists the lost ranges; keep the older backups, which can have them",
+			"the backup lacks %s that no member can read, so its restore needs --salvage", wording.SizeText(stored.LostBytes))
 	}
 	return reportStale(s, stored)
 }

@@ -87,7 +87,9 @@ func order(now, want desired.Spec) []*desired.Key {
 	if now.Failover.Enabled() && now.Synchronous() && want.Failover.Enabled() && !want.Synchronous() {
 		modes = append(modes, desired.AutoFailover) // min-copies ends only after synchronous mode
 	}
-	first := []*desired.Key{desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.VerifyInterval, desired.CheckLimits}
+	first := []*desired.Key{
+		desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.Checksums, desired.VerifyInterval, desired.CheckLimits,
+	}
 	return slices.Concat(first, policies, modes, []*desired.Key{desired.SyncDurable, desired.Rehearse})
 }
 
@@ -122,6 +124,8 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 		return SetAutoResync(s, want.AutoResync)
 	case desired.Follow:
 		return SetFollow(s, want.Follow)
+	case desired.Checksums:
+		return SetChecksums(s, want.Checksums)
 	case desired.VerifyInterval:
 		return SetVerifyInterval(s, time.Duration(want.VerifyInterval)*time.Second)
 	case desired.Rehearse:

@@ -215,19 +215,13 @@ func warnCopiesDefect(s *control.Session) {
 	warnDefect(s, schema.Primary.Of(s.Res).Get(s.Tree), "a full resync copies wrong content")
 }
 
-// warnChangedSource follows a clone or a backup. It warns if the copy of this node contradicts its scrub checksums.
+// warnChangedSource follows a clone or a backup. It warns if the copy of this node has changed without a write.
 func warnChangedSource(s *control.Session) {
 	_, _ = s.Tree.Rescan(schema.StatusDir.Of(s.Res, s.Node).Path) // after an error, only marsadm status tells it
 	if change := verifystate.Changed(s.Tree, s.Res, s.Node); change.Kind != "" {
 		s.Warn("%s of %s have changed on %s without a write. marsadm why %[2]s tells how to correct or accept the change",
 			wording.SizeText(change.Bytes), s.Res, s.Node)
 	}
-}
-
-// wrongBlocksError returns the error of a clone or a backup that has such chunks, because no member had them right.
-func wrongBlocksError(result string) error {
-	return refusal.Salvaged.New("check its data before you use it",
-		"%s has blocks that contradict their scrub checksums, because no reachable member has the verified content", result)
 }
 
 // mayLackWrites reports whether this node can lack writes although no primary has given its position. Without a

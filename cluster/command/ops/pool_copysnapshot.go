@@ -64,7 +64,6 @@ type copying struct {
 	end        logfile.Position
 	lost       extent.Ranges // the ranges that the source lacks
 
-	hasWrongBlocks bool // see job.Filled
 }
 
 func newCopying(s *control.Session) *copying {
@@ -93,7 +92,6 @@ func (c *copying) run(ctx context.Context, order schema.CloneOrder, overwrite bo
 		control.Advice{job.Failed: why, job.NotPrimary: why})
 	c.end = filled.End
 	c.lost = filled.BadBlocks
-	c.hasWrongBlocks = filled.HasWrongBlocks
 	return err
 }
 
@@ -121,9 +119,6 @@ func (c *copying) finish(ctx context.Context) error {
 	}
 	if err := c.AwaitLinks(ctx, "the device is present", control.Reads(schema.DeviceOn.Of(c.Res, c.Node), true)); err != nil {
 		return err
-	}
-	if c.hasWrongBlocks {
-		return refusal.Join([]error{lossError(c.Res, c.lost.Bytes()), wrongBlocksError(string(c.Res))})
 	}
 	return lossError(c.Res, c.lost.Bytes())
 }

@@ -364,7 +364,6 @@ func (u Unattended) invalidateOnce(ctx context.Context, s *control.Session, x re
 	if u.Close == nil { // marsd sets the link itself when it closes the disk
 		start = append(start, planSparing(s)...)
 	}
-	start = append(start, rules.PlanCopyAsIs(s.Tree, s.Res, s.Host, full)...)
 	discard := rules.PlanDiscardReplica(s.Tree.Snapshot(), s.Res, s.Host, src)
 	if u.Close != nil {
 		discard, start = withoutPositionBetween(schema.Replay.Of(s.Res, s.Host).Path, discard, start)

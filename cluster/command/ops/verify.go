@@ -27,8 +27,9 @@ import (
 // differences.
 
 // Verify requests a scrub of all copies, or joins the one that runs, and waits for its result. It returns an error with
-// the code Different or Incomplete unless all copies are equal and match their scrub checksums. The copies are nil if it
-// has not waited. from is the member whose content a repair keeps; "": a repair follows only evidence.
+// the code Different or Incomplete unless all copies are equal. Without repair, damage that the scrub has healed is
+// an error, too. The copies are nil if it has not waited. from is the member whose content a repair keeps; "": a repair
+// follows only evidence.
 func Verify(ctx context.Context, s *control.Session, repair bool, from string) ([]schema.VerifiedCopy, error) {
 	mode := schema.VerifyCompare
 	switch {
@@ -52,6 +53,9 @@ func Verify(ctx context.Context, s *control.Session, repair bool, from string) (
 		return nil, err
 	}
 	copies, err := reportVerify(s, order)
+	if !repair && refusal.CodeOf(err) != refusal.Different {
+		err = cmp.Or(healedError(copies), err)
+	}
 	if late := awaitArchives(ctx, s, order.Token); late != nil {
 		return copies, cmp.Or(err, late)
 	}
@@ -177,7 +181,7 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]schema.Verifi
 		}
 		s.Inform("%s: %s", one.Host, status.Printable(one.Text))
 	}
-	unmatchedErr := reportUnmatched(s, order)
+	unmatchedErr := changedError(s, copies)
 	tellKept(s, order, copies)
 	switch {
 	case len(different) > 0:
@@ -185,7 +189,8 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]schema.Verifi
 		hasSource := func(host string) bool { return !member.BeyondRepair(s.Tree, s.Res, host) }
 		edited := verifystate.WithEdit(s.Tree.Snapshot(), s.Res, verifystate.EditFound)
 		if !slices.ContainsFunc(different, hasSource) {
-			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges", s.Res)
+			hint = fmt.Sprintf("no reachable member has these sectors; bring absent members back, or see marsadm why %s for the lost ranges. "+
+				"marsadm verify --repair %[1]s --from HOST accepts the blocks of HOST that only fail their checksums", s.Res)
 		} else if len(edited) > 0 && order.Mode != schema.VerifyForce {
 			hint = editHint(s, edited, tie)
 		} else if tie && len(uncompared) > 0 {
@@ -198,8 +203,6 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]schema.Verifi
 		} else if tie {
 			hint = fmt.Sprintf("there is no majority; marsadm verify --repair %s repairs the sectors that the log decides, "+
 				"and leaves the others until --from HOST names the right copy", s.Res)
-		} else if slices.ContainsFunc(copies, hasChanged) {
-			hint = fmt.Sprintf("marsadm verify --repair %s restores the content that was verified last; --from HOST chooses another copy", s.Res)
 		}
 		if unmatchedErr != nil {
 			s.Warn("%v", unmatchedErr)
@@ -211,12 +214,12 @@ func reportVerify(s *control.Session, order schema.VerifyOrder) ([]schema.Verifi
 		return copies, refusal.Incomplete.New(fmt.Sprintf("marsadm status %s shows the state of the members", s.Res),
 			"copies were not compared: %s", strings.Join(uncompared, ", "))
 	}
-	s.Inform("all %d copies of %s are equal", len(copies), s.Res)
+	if len(copies) == 1 {
+		s.Inform("the only copy of %s matches its checksums", s.Res)
+	} else {
+		s.Inform("all %d copies of %s are equal", len(copies), s.Res)
+	}
 	return copies, nil
-}
-
-func hasChanged(c schema.VerifiedCopy) bool {
-	return c.Defect != nil && c.Defect.Kind == schema.DefectChanged
 }
 
 // choiceHint tells how to decide a tie.
@@ -233,21 +236,34 @@ func editHint(s *control.Session, edited []string, tie bool) string {
 	return cause + "; " + choiceHint(s)
 }
 
-// reportUnmatched returns an error if a finished scrub has found no copy with the scrub checksum of a range. It only
-// warns if the request has accepted that change.
-func reportUnmatched(s *control.Session, order schema.VerifyOrder) error {
-	a := schema.VerifyAgreed.Of(s.Res).Get(s.Tree)
-	if a.Order < order.Token || len(a.Unmatched) == 0 {
+// changedError returns an error if a copy has changed without a write before it got its block checksums.
+func changedError(s *control.Session, copies []schema.VerifiedCopy) error {
+	for _, c := range copies {
+		change := verifystate.Changed(s.Tree, s.Res, c.Host)
+		if change.Kind == "" {
+			continue
+		}
+		hint := fmt.Sprintf("check these data, and write them again from a backup. To accept them as they are, "+
+			"run marsadm verify --repair %s --from HOST", s.Res)
+		return refusal.Different.New(hint, "the copy of %s has changed without a write in %s, and no member had the content that was verified last",
+			c.Host, status.SpansText(s.Tree, s.Res, change.Spans))
+	}
+	return nil
+}
+
+// healedError returns an error if a scrub has found damage, although that is repaired.
+func healedError(copies []schema.VerifiedCopy) error {
+	var damaged []string
+	for _, c := range copies {
+		if c.Repaired > 0 {
+			damaged = append(damaged, c.Host)
+		}
+	}
+	if len(damaged) == 0 {
 		return nil
 	}
-	ranges := status.SpansText(s.Tree, s.Res, a.Unmatched)
-	if a.Accepts && order.Mode == schema.VerifyForce {
-		s.Warn("%s has changed without a write in %s; the repair has accepted the content of %s", s.Res, ranges, order.Host)
-		return nil
-	}
-	hint := fmt.Sprintf("check these data, and write them again from a backup. To accept them as they are, "+
-		"run marsadm verify --repair %s --from HOST while all members take part", s.Res)
-	return refusal.Different.New(hint, "its data has changed without a write in %s, and no compared copy has the content that was verified last", ranges)
+	return refusal.Different.New("the data is intact again; look for errors of the disk with dmesg and smartctl on that host",
+		"damaged blocks were found and healed on %s", strings.Join(damaged, ", "))
 }
 
 // StopVerify stops the scrub that is pending or running. What it has found or repaired stays.

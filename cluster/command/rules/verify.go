@@ -4,13 +4,11 @@ import (
 	"fmt"
 	"slices"
 
-	"mars/cluster/command/change"
 	"mars/cluster/model/member"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/verifystate"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/symlinktree"
 )
 
 // CheckVerifier returns an error unless the resource has a primary that can lead a scrub now.
@@ -31,11 +29,11 @@ func CheckVerifier(c *status.Context) error {
 }
 
 // CanJoinVerify reports whether a scrub that is active does all that a request asks for, so that it need not start
-// over.
+// over. A scheduled scrub gives way, because it can have read the disks days ago.
 func CanJoinVerify(s verifystate.State, wanted schema.VerifyOrder) bool {
 	active := s.Latest()
 	sameOrder := wanted.Mode == active.Mode && wanted.Host == active.Host
-	return s.Active() && (wanted.Mode == schema.VerifyCompare || sameOrder)
+	return s.Active() && active.Mode != schema.VerifyScheduled && (wanted.Mode == schema.VerifyCompare || sameOrder)
 }
 
 // CheckRepairSource refuses a member that cannot be the source of a repair; "" names none.
@@ -51,14 +49,4 @@ func CheckRepairSource(c *status.Context, from string, force bool) error {
 		return refusal.WouldLoseData.New("leave out --from; --force accepts that content", "the copy of %s differs from the majority", from)
 	}
 	return nil
-}
-
-// PlanCopyAsIs tells whether the next resync of a host overrules the scrub checksums, as that of invalidate --full
-// does.
-func PlanCopyAsIs(t symlinktree.Reader, r symlinktree.Resource, host string, full bool) []change.Op {
-	link := schema.CopyAsIs.Of(r, host)
-	if full && schema.VerifyAgreed.Of(r).Exists(t) {
-		return []change.Op{change.Set(link.To(true))}
-	}
-	return DeleteAll(t, link.Path)
 }

@@ -18,7 +18,6 @@ import (
 	"mars/cluster/daemon/pitr"
 	"mars/cluster/daemon/replica"
 	"mars/internal/format/schema"
-	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/logkey"
@@ -29,7 +28,6 @@ import (
 // Config connects an Archiver with its node.
 type Config struct {
 	Store       *snapshot.Store
-	ScrubSums   *scrubsums.Store // checks the source of an image; may be nil
 	PITR        *pitr.Controller
 	Now         func() time.Time
 	Peer        func(name string) *transport.Peer // nil: it is not known

@@ -36,35 +36,24 @@ func (w *writer) addReadable(ctx context.Context, b *archive.Builder, src conten
 	return nil
 }
 
-// noteWrong notes a chunk that the pending image stores with wrong content. Too many ranges become one.
-func (w *writer) noteWrong(chunk extent.Range) {
-	chunk.Len = min(chunk.End(), w.Pending.Layout.Size()) - chunk.Off
-	wrong := w.Pending.Wrong.Union(extent.Ranges{chunk})
-	if len(wrong) > maxBadBlocks {
-		wrong = extent.Ranges{extent.Between(wrong[0].Off, wrong[len(wrong)-1].End())}
-	}
-	w.Pending.Wrong = wrong
-}
-
-// saveBadBlocks saves the target before a part is stored that leaves out blocks, or has wrong ones. After a restart that
-// part is not read again.
+// saveBadBlocks saves the target before a part is stored that leaves out blocks. After a restart that part is not read
+// again.
 func (w *writer) saveBadBlocks(part extent.Range) error {
-	if !w.Pending.toReadAgain().Overlaps(part) {
+	if !w.Pending.Lost.Overlaps(part) {
 		return nil
 	}
 	return w.save()
 }
 
-// badBlocksBelow returns the ranges that the pending image has to read again, because the image below it lacks them,
-// or has them wrong.
+// badBlocksBelow returns the ranges that the pending image has to read again, because the image below it lacks them.
 func (t *target) badBlocksBelow() extent.Ranges {
 	switch t.Pending.Below {
 	case "":
 		return nil
 	case t.Day.ID:
-		return t.Day.toReadAgain()
+		return t.Day.Lost
 	}
-	return t.Step.toReadAgain()
+	return t.Step.Lost
 }
 
 // unwrapped returns the target that a stored one stands for. Versions 0.6 and 0.7 have stored a target with bad blocks

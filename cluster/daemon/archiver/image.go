@@ -145,7 +145,7 @@ func (w *writer) readPart(ctx context.Context, b *archive.Builder, start int64) 
 	if snap == nil || (below == nil && img.Below != "") {
 		return 0, fmt.Errorf("%w: its hidden snapshot was dropped, which happens when space is short", errUnusable)
 	}
-	return w.fillPart(ctx, b, w.cfg.ScrubSums.CheckSnapshot(ctx, snap, w.noteWrong), func(visit func(addr, end int64) error) error {
+	return w.fillPart(ctx, b, snap, func(visit func(addr, end int64) error) error {
 		inVolumes := func(addr, length int64) error {
 			for piece := range img.Layout.Pieces(addr, length) {
 				if piece.Hole {

@@ -383,7 +383,6 @@ func (a *Archiver) backUp(ctx context.Context, o job.ArchiveOrder, access archiv
 	result.Time = next.Time
 	result.Bytes = w.uploaded
 	result.LostBytes = w.Step.Lost.Bytes()
-	result.HasWrongBlocks = len(w.Step.Wrong) > 0
 	if o.Full {
 		result.Full = "the command asks for it"
 	}

@@ -115,11 +115,7 @@ type image struct {
 
 	SameLayoutSince string        `json:"Alike"`      // see archive.Header
 	Lost            extent.Ranges `json:",omitempty"` // see archive.Header
-	Wrong           extent.Ranges `json:",omitempty"` // the chunks that it has although they contradict their scrub checksums
 }
-
-// toReadAgain returns the ranges that an image on top of this one has to read, even if they have not changed.
-func (img image) toReadAgain() extent.Ranges { return img.Lost.Union(img.Wrong) }
 
 // parent returns the ID of the image on which this incremental image builds.
 func (img image) parent() string { return cmp.Or(img.Onto, img.Below) }

@@ -155,7 +155,6 @@ func (r *round) finish(ctx context.Context, b *archive.Builder, name archive.Nam
 	h.Parts = r.parts.Refs
 	h.Gap = img.Gap
 	h.Lost = img.Lost
-	h.HasWrongBlocks = len(img.Wrong) > 0
 	if img.Below != "" {
 		h.Covers = r.Covers.With(img.ID, r.Again)
 	}

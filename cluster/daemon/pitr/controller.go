@@ -18,7 +18,6 @@ import (
 	"mars/device"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
-	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/logkey"
@@ -32,8 +31,6 @@ import (
 type Config struct {
 	// BeforeRewind is called before a rollback changes the content. An error cancels the rollback.
 	BeforeRewind func() error
-	// ScrubSums checks the source of a clone. It may be nil.
-	ScrubSums *scrubsums.Store
 
 	Store *snapshot.Store
 	Now   func() time.Time

@@ -5,7 +5,6 @@ import (
 
 	"mars/cluster/daemon/snapshots"
 	"mars/device"
-	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
 	"mars/logfile"
 )
@@ -44,7 +43,7 @@ func (p *Controller) readPresent(ctx context.Context, eng *device.Engine, data [
 type readFunc func(data []byte, off int64) error
 
 // readerOf returns the function that reads a snapshot of this resource.
-func (p *Controller) readerOf(ctx context.Context, snap scrubsums.Content) readFunc {
+func (p *Controller) readerOf(ctx context.Context, snap *snapshot.Snapshot) readFunc {
 	return func(data []byte, off int64) error {
 		return snapshots.AwaitDisk(ctx, p.r, p.r.Engine(), func() error { return snap.ReadAt(data, off) })
 	}

@@ -12,7 +12,7 @@ import (
 	"mars/internal/format/volume"
 	"mars/internal/format/wording"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/snapshot"
 	"mars/internal/storage/timeline"
 	"mars/internal/sys/wait"
 	"mars/symlinktree"
@@ -42,7 +42,6 @@ func (p *Controller) fill(ctx context.Context, token string, report func(string)
 	f.to = newApplier(eng, func(int64) {})
 	if err = f.copyVolumes(ctx); err == nil {
 		result.BadBlocks = f.badBlocks
-		result.HasWrongBlocks = f.hasWrongBlocks
 		result.End, err = p.awaitWriteBack(ctx, eng)
 	}
 	p.rewinder.finish()
@@ -66,12 +65,10 @@ type filler struct {
 	*Controller
 	token     string
 	report    func(string)
-	from      scrubsums.Content
+	from      *snapshot.Snapshot
 	read      readFunc // of from
 	to        *applier
 	badBlocks extent.Ranges // of the clone
-
-	hasWrongBlocks bool // see job.Filled
 
 	meter       wording.ProgressMeter
 	done, total int64 // bytes
@@ -106,7 +103,7 @@ func (f *filler) copyVolumes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.from = source.cfg.ScrubSums.CheckSnapshot(ctx, snap, func(extent.Range) { f.hasWrongBlocks = true })
+	f.from = snap
 	f.read = source.readerOf(ctx, f.from)
 	if err := f.skipCopy(); err != nil {
 		return err

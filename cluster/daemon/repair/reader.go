@@ -37,7 +37,7 @@ type ReaderConfig struct {
 type Request struct {
 	extent.Range
 	// Since is the position. Only ForReadRepair needs the identity of its log, and takes zero for the present. For
-	// Neighbour it is the position of that member's disk, or zero while that is not consistent. Checksum has none.
+	// Neighbour it is the position of that member's disk, or zero while that is not consistent.
 	Since lineage.LogPoint
 	// Into receives the data, and can have any content after an error. ForReadRepair has none, because it asks several
 	// members at a time.

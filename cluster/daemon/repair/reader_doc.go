@@ -21,7 +21,7 @@ package repair
 //
 // # Non-guarantees
 //
-//   - An answer for Checksum or Neighbour can have any content. Its caller must check it.
+//   - An answer for Neighbour can have any content. Its caller must check it.
 //   - An answer for ForReadRepair can be older or newer than Request.Since. The engine corrects it by its logs.
 //   - ReadFrom does not judge its member, because a repair also reads wrong copies, to keep what it overwrites.
 //   - A copy can be wrong without a scrub having found that, and the links about a member can be out of date.

@@ -17,8 +17,6 @@ const (
 	ForReadRepair Purpose = iota
 	// ForResync replaces data that the primary cannot read for a resync of this node.
 	ForResync
-	// ForChecksum replaces a chunk that no longer matches its scrub checksum. That checksum proves the answer.
-	ForChecksum
 	// ForNeighbour saves WAN bandwidth in a resync. The digests of the primary prove the answer.
 	ForNeighbour
 	// ForScrubRepair gets the copies that a scrub has compared, for the primary that repairs them.
@@ -45,7 +43,6 @@ type policy struct {
 var policies = [...]policy{
 	ForReadRepair:  {refuse: refuseForReadRepair, request: (*Reader).readWithLineage, urgent: true},
 	ForResync:      {refuse: refuseForResync, request: (*Reader).readSince},
-	ForChecksum:    {refuse: refuseUnreachable, request: (*Reader).readAnyContent, mayPass: isBusy, cancels: true},
 	ForNeighbour:   {request: (*Reader).readUnchecked, mayPass: isBusyOrUninformed, cancels: true, exclusion: 6},
 	ForScrubRepair: {request: (*Reader).readOwnHistory, mayPass: func(error) bool { return true }, exclusion: math.Inf(1)},
 }

@@ -44,16 +44,6 @@ func (r *Reader) readUnchecked(ctx context.Context, peer *transport.Peer, q Requ
 	return Answer{}, err
 }
 
-// readAnyContent reads what a member has in any role. Also the target of a resync can have the right content.
-func (r *Reader) readAnyContent(ctx context.Context, peer *transport.Peer, q Request) (Answer, error) {
-	v := r.view()
-	if v.isPrimary(peer.Name()) && !v.isPrimary(r.cfg.Node) { // a primary checks its answer, so two of them would ask each other
-		_, err := peer.ReadRange(ctx, string(r.cfg.Res), q.Off, q.Into)
-		return Answer{}, err
-	}
-	return r.readUnchecked(ctx, peer, q)
-}
-
 // readWithLineage reads from a member at any position, and learns that position with the identity of its log.
 func (r *Reader) readWithLineage(ctx context.Context, peer *transport.Peer, q Request) (Answer, error) {
 	since := ""

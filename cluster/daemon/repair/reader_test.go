@@ -5,16 +5,12 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"mars/internal/format/blockquery"
 	"mars/internal/format/lineage"
-	"mars/internal/testkit/testutil"
 	"mars/logfile"
 	"mars/transport"
 )
@@ -28,29 +24,29 @@ func TestChoice(t *testing.T) {
 	links := func(links ...string) func(*cluster) { return func(c *cluster) { c.set(links...) } }
 	// Each cell has the supplier while c is reachable, and then the supplier without c. A dash stands for none.
 	for name, row := range map[string]struct {
-		fault                        func(*cluster)
-		readRepair, resync, checksum string
+		fault              func(*cluster)
+		readRepair, resync string
 	}{
-		"healthy":               {links(), "bb", "bb", "bb"},
-		"wrong here":            {links("verified-b=" + differsInFirstBlock), "c-", "c-", "cb"},
-		"wrong elsewhere":       {links("verified-b=7,different,0,0,odd,7,4096,0,1,8192+4096,,"), "cb", "cb", "cb"},
-		"backup node":           {links("../todo-global/backup-b=r"), "c-", "c-", "c-"},
-		"unconfirmed":           {links("actual-b/unconfirmed=1"), "c-", "c-", "cb"},
-		"inconsistent":          {links("syncstatus-b=0"), "cb", "c-", "cb"},
-		"closed":                {links("actual-b/is-attached=0"), "cb", "c-", "cb"},
-		"diverged":              {(*cluster).divergeB, "bb", "c-", "bb"},
-		"paused":                {links("todo-b/allow-replay=0"), "cb", "cb", "cb"},
-		"lags by its link":      {links("replay-b=" + rightLog + ",256,0"), "cb", "cb", "cb"},
-		"lags behind this node": {func(c *cluster) { c.fakes["b"].at.Offset = 256 }, "bb", "c-", "bb"},
-		"unreachable":           {func(c *cluster) { c.alive["b"] = false }, "c-", "c-", "c-"},
-		"read error":            {func(c *cluster) { c.fakes["b"].failure, c.fakes["b"].fails = syscall.EIO, 99 }, "c-", "c-", "c-"},
+		"healthy":               {links(), "bb", "bb"},
+		"wrong here":            {links("verified-b=" + differsInFirstBlock), "c-", "c-"},
+		"wrong elsewhere":       {links("verified-b=7,different,0,0,odd,7,4096,0,1,8192+4096,,"), "cb", "cb"},
+		"backup node":           {links("../todo-global/backup-b=r"), "c-", "c-"},
+		"unconfirmed":           {links("actual-b/unconfirmed=1"), "c-", "c-"},
+		"inconsistent":          {links("syncstatus-b=0"), "cb", "c-"},
+		"closed":                {links("actual-b/is-attached=0"), "cb", "c-"},
+		"diverged":              {(*cluster).divergeB, "bb", "c-"},
+		"paused":                {links("todo-b/allow-replay=0"), "cb", "cb"},
+		"lags by its link":      {links("replay-b=" + rightLog + ",256,0"), "cb", "cb"},
+		"lags behind this node": {func(c *cluster) { c.fakes["b"].at.Offset = 256 }, "bb", "c-"},
+		"unreachable":           {func(c *cluster) { c.alive["b"] = false }, "c-", "c-"},
+		"read error":            {func(c *cluster) { c.fakes["b"].failure, c.fakes["b"].fails = syscall.EIO, 99 }, "c-", "c-"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t)
 			c.alive["a"] = false
 			row.fault(c)
 			cfg := c.start("d")
-			for purpose, want := range map[Purpose]string{ForReadRepair: row.readRepair, ForResync: row.resync, ForChecksum: row.checksum} {
+			for purpose, want := range map[Purpose]string{ForReadRepair: row.readRepair, ForResync: row.resync} {
 				cfg.Primary = ""
 				if purpose == ForResync {
 					cfg.Primary = "a"
@@ -100,9 +96,12 @@ func TestResyncNeverAsksItsPrimary(t *testing.T) {
 // A member whose answer the caller refuses gives way to the next one, which is asked first from then on.
 func TestRefusedAnswer(t *testing.T) {
 	c := newCluster(t)
-	r := NewReader(ForChecksum, c.start("a"))
+	c.alive["a"] = false
+	cfg := c.start("d")
+	cfg.Primary = "a"
+	r := NewReader(ForResync, cfg)
 	for range 2 {
-		q := request(ForChecksum)
+		q := request(ForResync)
 		err := r.Read(t.Context(), q, func(Answer) error {
 			if q.Into[0] != 'c' {
 				return errors.New("wrong digest")
@@ -119,14 +118,11 @@ func TestRefusedAnswer(t *testing.T) {
 }
 
 func TestSilentMember(t *testing.T) {
-	for _, purpose := range []Purpose{ForReadRepair, ForChecksum} {
-		c := newCluster(t)
-		c.fakes["b"].silent = true
-		cfg := c.start("a")
-		cfg.Timeout = testutil.Extended(time.Second)
-		if from, err := supplier(t, NewReader(purpose, cfg), request(purpose)); from == "" || from == "b" {
-			t.Errorf("purpose %d reads from %q: %v; want another member than b", purpose, from, err)
-		}
+	c := newCluster(t)
+	c.fakes["b"].silent = true
+	cfg := c.start("a")
+	if from, err := supplier(t, NewReader(ForReadRepair, cfg), request(ForReadRepair)); from == "" || from == "b" {
+		t.Errorf("the read comes from %q: %v; want another member than b", from, err)
 	}
 }
 
@@ -142,7 +138,7 @@ func TestClientTriesUnreachableMember(t *testing.T) {
 }
 
 func TestBusyMember(t *testing.T) {
-	for purpose, want := range map[Purpose]string{ForReadRepair: "b", ForChecksum: "b", ForResync: ""} {
+	for purpose, want := range map[Purpose]string{ForReadRepair: "b", ForResync: ""} {
 		c := newCluster(t)
 		c.alive = map[string]bool{"b": true}
 		c.fakes["b"].failure, c.fakes["b"].fails = transport.ErrBusy, 3
@@ -150,23 +146,6 @@ func TestBusyMember(t *testing.T) {
 		cfg.Primary = "a"
 		if from, err := supplier(t, NewReader(purpose, cfg), request(purpose)); from != want {
 			t.Errorf("purpose %d reads from %q: %v; want %q", purpose, from, err, want)
-		}
-	}
-}
-
-func TestRequestForChecksum(t *testing.T) {
-	for name, row := range map[string]struct{ links, want string }{
-		"secondary":             {"", "replica " + blockquery.AnyLog},
-		"target of a resync":    {"syncstatus-b=0", "replica " + blockquery.AnyLog},
-		"primary":               {"actual-b/is-primary=1", "range"},
-		"primary, as this node": {"actual-b/is-primary=1 actual-d/is-primary=1", "replica " + blockquery.AnyLog},
-	} {
-		c := newCluster(t)
-		c.alive = map[string]bool{"b": true}
-		c.set(strings.Fields(row.links)...)
-		_, err := supplier(t, NewReader(ForChecksum, c.start("d")), request(ForChecksum))
-		if got := c.fakes["b"].asked(); err != nil || !slices.Equal(got, []string{row.want}) {
-			t.Errorf("%s: requests %q, %v; want %q", name, got, err, row.want)
 		}
 	}
 }

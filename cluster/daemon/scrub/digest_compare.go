@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"mars/internal/storage/extent"
-	"mars/internal/storage/scrubsums"
 )
 
 // ScannedMember is a replica whose scan is complete.
@@ -17,8 +16,6 @@ type ScannedMember struct {
 	// Vote returns how the member counts in a chunk; nil: as Independent.
 	Vote func(extent.Range) Vote
 	Origin
-	// Scanned has the sums of its scan, and Remembered those that the chunks should have. Both can be nil.
-	Scanned, Remembered *scrubsums.Reader
 }
 
 // errIncomparable: the members have scanned different positions, sizes or ranges, for example during a resize.

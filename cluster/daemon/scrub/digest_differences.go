@@ -15,15 +15,13 @@ import (
 type Difference struct {
 	extent.Range
 	Odd        []string // the members that are not in Good
-	Good       []string // those with the scrub checksum, or else the majority; empty: there is none
+	Good       []string // the majority; empty: there is none
 	Unreadable []string // the members that cannot read all of the range
 	Most       []string // without Good: the majority if copies did not vote with their sources
-	ByDigest   bool     // the votes alone would not have chosen Good
 }
 
 func (d Difference) sameMembers(e Difference) bool {
-	return slices.Equal(d.Good, e.Good) && slices.Equal(d.Unreadable, e.Unreadable) && slices.Equal(d.Most, e.Most) &&
-		d.ByDigest == e.ByDigest
+	return slices.Equal(d.Good, e.Good) && slices.Equal(d.Unreadable, e.Unreadable) && slices.Equal(d.Most, e.Most)
 }
 
 // differences yields differences in ascending order, each time it is used. They share their lists of members.

@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"io"
 
-	"mars/internal/storage/scrubsums"
 	"mars/logfile"
 )
 
@@ -106,7 +105,6 @@ type entry struct {
 	off        int64
 	unreadable bool
 	sum        sum
-	lasting    scrubsums.Sum // for Job.Sums; the digest file does not have it
 }
 
 func (e entry) appendTo(b []byte) []byte {

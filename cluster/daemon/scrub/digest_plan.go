@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"mars/internal/storage/extent"
-	"mars/internal/sys/wait"
 )
 
 // maxLookahead bounds the range of one question for holes, in bytes, because the snapshot is locked meanwhile.
@@ -37,7 +36,6 @@ func (s *digestScanner) plan(ctx context.Context, scope []extent.Range, off int6
 			}
 		}
 		st := &digestStep{Range: extent.Range{Off: off, Len: end - off}, done: make(chan struct{})}
-		st.inScope = len(scope) > 0 && off >= scope[0].Off
 		if read {
 			if err := limit.wait(ctx, st.Len); err != nil {
 				return err
@@ -70,35 +68,4 @@ func (s *digestScanner) findData(off, end int64) (holeEnd, dataEnd int64, err er
 		return min(s.roundDown(off+n), end), 0, nil
 	}
 	return off, min(s.roundUp(off+max(n, 1)), end), nil
-}
-
-// limiter limits the bytes that are read in a second.
-type limiter struct {
-	rate   func() int64 // may be nil
-	credit float64      // bytes that may be read now
-	last   time.Time    // when credit was computed
-}
-
-const (
-	maxBurst = 100 * time.Millisecond // time whose unused rate is kept
-	maxPause = time.Second            // after it the limiter asks for the rate again
-)
-
-// wait returns when n more bytes may be read.
-func (l *limiter) wait(ctx context.Context, n int64) error {
-	for l.rate != nil {
-		rate := float64(l.rate())
-		now := time.Now()
-		l.credit = min(l.credit+rate*now.Sub(l.last).Seconds(), float64(n)+rate*maxBurst.Seconds())
-		l.last = now
-		if rate <= 0 || l.credit >= float64(n) {
-			l.credit = max(l.credit-float64(n), 0)
-			break
-		}
-		seconds := min((float64(n)-l.credit)/rate, maxPause.Seconds())
-		if err := wait.Sleep(ctx, time.Duration(seconds*float64(time.Second))+time.Microsecond); err != nil {
-			return err
-		}
-	}
-	return nil
 }

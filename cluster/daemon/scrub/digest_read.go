@@ -19,7 +19,7 @@ type chunkReader struct {
 	buf  []byte
 	zero sum // of a chunk of zeroes
 
-	lasting *scrubsums.Hasher // nil: the job has no Sums
+	keyed *scrubsums.Hasher // nil: the job has no Key
 }
 
 func (s *digestScanner) newChunkReader() (*chunkReader, error) {
@@ -29,8 +29,8 @@ func (s *digestScanner) newChunkReader() (*chunkReader, error) {
 		return nil, err
 	}
 	r := &chunkReader{header: s.header, src: s.src, buf: snapshot.AlignedBuffer(int(min(max(readSize, s.chunk), s.size+s.chunk)))}
-	if s.job.Sums != nil {
-		r.lasting = new(scrubsums.NewHasher(s.job.Sums.Key()))
+	if s.job.Key != 0 {
+		r.keyed = new(scrubsums.NewHasher(s.job.Key))
 	}
 	if r.mac, err = cipher.NewGCM(block); err != nil {
 		return nil, err
@@ -63,10 +63,10 @@ func (r *chunkReader) digest(p []byte) (s sum) {
 // entryOf returns the entry of the chunk at an offset, and whether it has other bytes than zeroes.
 func (r *chunkReader) entryOf(chunk []byte, off int64) (e entry, hasData bool) {
 	e.off = off
-	if r.lasting != nil {
-		e.lasting = r.lasting.SumOf(chunk[:r.length(off)], off)
-		le.PutUint64(e.sum[:], uint64(e.lasting))
-		return e, e.lasting != 0
+	if r.keyed != nil {
+		keyed := r.keyed.SumOf(chunk[:r.length(off)], off)
+		le.PutUint64(e.sum[:], uint64(keyed))
+		return e, keyed != 0
 	}
 	e.sum = r.digest(chunk)
 	return e, e.sum != r.zero
@@ -87,7 +87,7 @@ func (r *chunkReader) read(entries []entry, rg extent.Range) ([]entry, error) {
 	case !errors.Is(err, snapshot.ErrUnreadable):
 		return nil, fmt.Errorf("read %d bytes at %d: %w", rg.Len, rg.Off, err)
 	case rg.Len <= r.chunk:
-		return append(entries, entry{off: rg.Off, unreadable: true, lasting: scrubsums.Unknown}), nil
+		return append(entries, entry{off: rg.Off, unreadable: true}), nil
 	}
 	for off := rg.Off; off < rg.End(); off += r.chunk {
 		if entries, err = r.read(entries, extent.Range{Off: off, Len: r.length(off)}); err != nil {

@@ -27,9 +27,11 @@ type ScanJob struct {
 	Rate     func() int64     // bytes to read in a second; nil or 0: no limit. It may change at any time
 	Progress func(done int64) // called often with the offset before which everything is scanned; may be nil
 
-	// Sums gets digests that do not depend on the token, so that they can be stored as scrub checksums. The digest file
-	// repeats them. It is nil on all members, or on none.
-	Sums *scrubsums.Writer
+	// Key selects the digests of version 0.7, for a run that such a primary has begun. It is 0 on all members, or on none.
+	Key scrubsums.Key
+
+	// Accept is Engine.AcceptBlocks, for a copy whose content wins. May be nil.
+	Accept func(extent.Range) bool
 
 	// HidesHoles is Engine.HidesHoles. The scan reads all of such a disk, also where the snapshot reports zeroes. May be nil.
 	HidesHoles func(off, end int64) (length int64, hides bool)
@@ -60,6 +62,9 @@ func scan(ctx context.Context, job ScanJob, src source, at logfile.Position, siz
 	h := header{size: size, chunk: scrubsums.ChunkSize(size), at: at, token: derive("token", job.Token)}
 	scope := h.wholeChunks(job.Only)
 	h.scope = derive("ranges", fmt.Sprint(scope))
+	if job.Accept != nil {
+		src = accepting{src, job.Accept}
+	}
 	if job.HidesHoles != nil {
 		src = shownHoles{src, job.HidesHoles}
 	}
@@ -67,8 +72,8 @@ func scan(ctx context.Context, job ScanJob, src source, at logfile.Position, siz
 		h.scope = derive("ranges", fmt.Sprint(scope, job.Holes))
 		src = masked{src, job.Holes}
 	}
-	if job.Sums != nil {
-		h.scope = derive("sums", fmt.Sprintf("%x %d", h.scope, job.Sums.Key()))
+	if job.Key != 0 {
+		h.scope = derive("sums", fmt.Sprintf("%x %d", h.scope, job.Key))
 	}
 	if f, err := openComplete(job.FS, job.File, job.Token); err == nil {
 		f.Close()
@@ -132,7 +137,6 @@ type digestScanner struct {
 // digestStep is a range of whole chunks that is read at once, or skipped.
 type digestStep struct {
 	extent.Range
-	inScope bool
 	done    chan struct{} // closed when entries and err are set
 	entries []entry
 	err     error
@@ -165,7 +169,6 @@ func (s *digestScanner) run(ctx context.Context, scope []extent.Range) error {
 		if err := s.out.add(st.entries, st.End()); err != nil {
 			return err
 		}
-		s.addSums(st)
 		s.progress(st.End())
 		if time.Since(lastSync) >= syncInterval {
 			if err := s.sync(); err != nil {
@@ -177,18 +180,6 @@ func (s *digestScanner) run(ctx context.Context, scope []extent.Range) error {
 	return errors.Join(planErr, s.sync())
 }
 
-// addSums passes a step to Job.Sums. A chunk without an entry has zeroes.
-func (s *digestScanner) addSums(st *digestStep) {
-	if s.job.Sums == nil || !st.inScope {
-		return
-	}
-	for _, e := range st.entries {
-		s.job.Sums.Add(extent.Between(st.Off, e.off), 0)
-		s.job.Sums.Add(extent.Range{Off: e.off, Len: s.chunk}, e.lasting)
-	}
-	s.job.Sums.Add(st.Range, 0)
-}
-
 func (s *digestScanner) progress(done int64) {
 	if s.job.Progress != nil {
 		s.job.Progress(done)
@@ -197,14 +188,25 @@ func (s *digestScanner) progress(done int64) {
 
 // sync makes the progress durable, and then releases the snapshot up to there.
 func (s *digestScanner) sync() error {
-	if s.job.Sums != nil {
-		s.job.Sums.Sync()
-	}
 	if err := s.out.sync(); err != nil {
 		return err
 	}
 	s.src.Release(s.out.scanned)
 	return nil
+}
+
+// accepting is a source that takes the blocks which fail their checksums as they are, unless a member can heal them.
+type accepting struct {
+	source
+	accept func(extent.Range) bool
+}
+
+func (a accepting) ReadDirect(p []byte, off int64) error {
+	err := a.source.ReadDirect(p, off)
+	if errors.Is(err, snapshot.ErrUnreadable) && a.accept(extent.Range{Off: off, Len: int64(len(p))}) {
+		return a.source.ReadDirect(p, off)
+	}
+	return err
 }
 
 // shownHoles is a source that has holes only on disks that show them.

@@ -482,7 +482,6 @@ var compareMutants = mutants.Group{
 			New: "zero {\n\t\treturn min(s.roundUp("},
 		{Name: "distant ranges joined", In: "scrub.differenceList.add", Old: "l.open.End() == d.Off && ", New: ""},
 		{Name: "half is a majority", In: "scrub.majority", Old: "2*votes[b.content] > total", New: "2*votes[b.content] >= total"},
-		{Name: "digests do not count", In: "scrub.attribute", Old: "matching(ballots, remembered(members, r))", New: "ballots"},
 		{Name: "a new copy has a vote",
 			In: "scrub.attribute", Old: "majority(candidates, voterOf)", New: "majority(candidates, itself)"},
 	},

@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"mars/internal/storage/extent"
-	"mars/internal/storage/scrubsums"
 )
 
-// This file decides which content of a chunk is right: that with the scrub checksum, or else that of the majority.
+// This file decides which content of a chunk is right: that of the majority. Each copy has
+// healed the blocks that fail their checksums before.
 
 // Vote tells how much the content of a member counts for the majority.
 type Vote int
@@ -32,7 +32,6 @@ type ballot struct {
 	*ScannedMember
 	content entry
 	vote    Vote
-	sum     scrubsums.Sum
 }
 
 // attribute finds the right copies of one chunk, of which chunks has the entry of each member.
@@ -44,17 +43,15 @@ func attribute(members []ScannedMember, chunks []entry, r extent.Range) Differen
 			d.Unreadable = append(d.Unreadable, m.Name)
 			continue
 		}
-		b := ballot{ScannedMember: &members[i], content: chunks[i], sum: m.Scanned.Of(r)}
+		b := ballot{ScannedMember: &members[i], content: chunks[i]}
 		if m.Vote != nil {
 			b.vote = m.Vote(r)
 		}
 		ballots = append(ballots, b)
 	}
-	candidates := matching(ballots, remembered(members, r))
-	d.Good = majority(candidates, voterOf)
-	d.ByDigest = len(candidates) < len(ballots) && !slices.Equal(d.Good, majority(ballots, voterOf))
+	d.Good = majority(ballots, voterOf)
 	if d.Good == nil {
-		d.Most = majority(candidates, byNumber)
+		d.Most = majority(ballots, byNumber)
 	}
 	for _, m := range members {
 		if !slices.Contains(d.Good, m.Name) {
@@ -62,49 +59,6 @@ func attribute(members []ScannedMember, chunks []entry, r extent.Range) Differen
 		}
 	}
 	return d
-}
-
-// remembered returns the scrub checksum that the members have for a chunk. It is unknown if their checksums differ.
-func remembered(members []ScannedMember, r extent.Range) scrubsums.Sum {
-	found := scrubsums.Unknown
-	for _, m := range members {
-		switch sum := m.Remembered.Of(r); {
-		case found == scrubsums.Unknown:
-			found = sum
-		case sum != scrubsums.Unknown && sum != found:
-			return scrubsums.Unknown
-		}
-	}
-	return found
-}
-
-// matching returns the ballots whose content has a digest, or else those that may have it, or else all.
-func matching(ballots []ballot, digest scrubsums.Sum) []ballot {
-	if digest == scrubsums.Unknown {
-		return ballots
-	}
-	matches := make(map[entry]bool) // a ballot without a sum can have the content of another one
-	for _, b := range ballots {
-		if b.sum != scrubsums.Unknown {
-			matches[b.content] = b.sum == digest
-		}
-	}
-	var proven, possible []ballot
-	for _, b := range ballots {
-		switch match, known := matches[b.content]; {
-		case match:
-			proven = append(proven, b)
-		case !known:
-			possible = append(possible, b)
-		}
-	}
-	switch {
-	case proven != nil:
-		return proven
-	case possible != nil:
-		return possible
-	}
-	return ballots
 }
 
 // voter casts one vote for all copies that belong to it.

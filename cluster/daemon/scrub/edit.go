@@ -6,9 +6,12 @@ import (
 	"strings"
 
 	"mars/cluster/daemon/replica"
+	"mars/cluster/model/buildtag"
 	"mars/cluster/model/verifystate"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
+	"mars/internal/storage/editsign"
+	"mars/internal/storage/extent"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -19,9 +22,23 @@ import (
 // editRetryTimeouts is the pause after a comparison that has failed or was stopped, in multiples of Config.Timeout.
 const editRetryTimeouts = 6
 
-// NoteEdit implements scrubsums.Cluster. It publishes the sign unless a comparison could tell nothing new.
-func (x *supplier) NoteEdit() {
-	s, res, node := x.r.Links(), x.r.Res, x.r.Node
+// NewEditSigns returns the store that notices an edit of the closed disk of a resource.
+func NewEditSigns(r *replica.Replica) *editsign.Store {
+	return editsign.New(editsign.Config{
+		FS:            r.FS,
+		Log:           r.Log,
+		Record:        localFile(r, schema.ClosedDiskFile),
+		ScrubSums:     []string{localFile(r, schema.AgreedFile), localFile(r, schema.NextAgreedFile), localFile(r, schema.ScannedFile)},
+		Era:           buildtag.Era(r.Links(), r.Node),
+		LastWriteback: schema.Replay.Of(r.Res, r.Node).Read(r.Links()).Stamp.Time(),
+		NoteEdit:      func() { noteEdit(r) },
+		NoteChange:    func(chunk extent.Range) { noteChange(r, chunk) },
+	})
+}
+
+// noteEdit publishes a sign unless a comparison could tell nothing new.
+func noteEdit(r *replica.Replica) {
+	s, res, node := r.Links(), r.Res, r.Node
 	in := plan.ReadMemberState(s, res, node)
 	members := symlinktree.Members(s, res)
 	isAdopted := in.Primary == node && in.GiveUp == in.DiskPosition().String()
@@ -29,9 +46,9 @@ func (x *supplier) NoteEdit() {
 	if len(members) < 2 || !in.Consistent() || isAdopted || differsAlready {
 		return
 	}
-	x.r.Log.Warn("another program may have written to the closed disk: a scrub compares it with the other copies", logkey.Path, in.Disk)
-	if err := x.r.Tree.SetDurable(schema.EditSign.Of(res, node).To(x.r.Tree.Clock().Now())); err != nil {
-		x.r.Log.Error("cannot publish the sign of an edit; run marsadm verify", logkey.Err, err)
+	r.Log.Warn("another program may have written to the closed disk: a scrub compares it with the other copies", logkey.Path, in.Disk)
+	if err := r.Tree.SetDurable(schema.EditSign.Of(res, node).To(r.Tree.Clock().Now())); err != nil {
+		r.Log.Error("cannot publish the sign of an edit; run marsadm verify", logkey.Err, err)
 	}
 }
 
@@ -93,7 +110,7 @@ func hasMissed(v schema.VerifyVerdict, scrub schema.VerifyOrder) bool {
 // holdRepair reports whether a repair must not run, because it names no side and a comparison has found an edit. It then
 // notes the reason in the verdicts.
 func (e *env) holdRepair(run schema.VerifyRun, c census, found verdicts) bool {
-	if run.Order.Mode != schema.VerifyRepair || run.Phase == schema.PhaseRecheck {
+	if !run.Order.Mode.FollowsEvidence() || run.Phase == schema.PhaseRecheck {
 		return false
 	}
 	s := e.r.Links()

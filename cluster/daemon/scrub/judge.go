@@ -20,18 +20,20 @@ func judge(run schema.VerifyRun, c census, diffs differences, before verdicts) v
 	names := c.names()
 	oneSided := isOneSided(run.Order, c, before)
 	proven := false
-	for _, m := range names {
-		v := schema.VerifyVerdict{Order: run.Order.Token, Equal: before[m].Equal}
+	for _, p := range c.participants {
+		m := p.name
+		v := schema.VerifyVerdict{Order: run.Order.Token, Equal: before[m].Equal, Repaired: p.scan.Healed}
+		provesItself := p.scan.Checked && len(names) == 1 && len(c.absent) == 0
 		switch defect, compared := defectOf(m, names, diffs, run.Mark); {
 		case defect.Kind != "":
 			v.Outcome = schema.CopyDifferent
 			v.Defect = keepOdd(defect, before[m].Defect, c)
-		case !compared || oneSided:
+		case !(compared || provesItself) || oneSided:
 			v.Outcome = schema.CopyUnproven
 			v.Defect = before[m].Defect
 			v.Reason = schema.ReasonAlone
 		default:
-			v.Outcome = schema.CopyEqual
+			v.Outcome = intactOutcome(v.Repaired)
 			v.Equal = run.Began
 			proven = true
 		}
@@ -46,6 +48,14 @@ func judge(run schema.VerifyRun, c census, diffs differences, before verdicts) v
 			Defect: old.Defect, Reason: a.reason, Detail: a.detail}
 	}
 	return after
+}
+
+// intactOutcome returns the outcome of a copy that is equal after so many bytes were repaired.
+func intactOutcome(repaired int64) schema.VerifyOutcome {
+	if repaired > 0 {
+		return schema.CopyRepaired
+	}
+	return schema.CopyEqual
 }
 
 // withoutMost returns the differences, and turns each majority that depends on unverified copies into a tie.
@@ -66,10 +76,11 @@ func isMinority(kind schema.DefectKind) bool {
 }
 
 // isOneSided reports whether all participants have differed from copies that are absent now. Then they do not clear
-// each other. If these copies have left the resource, a repair accepts the remaining content.
+// each other. If these copies have left the resource, a repair of the administrator accepts the remaining content.
 func isOneSided(order schema.VerifyOrder, c census, before verdicts) bool {
 	absentTie := slices.ContainsFunc(c.absent, func(a absentee) bool { return before[a.name].Defect.Kind == schema.DefectTie })
-	return (len(c.absent) > 0 || !order.Mode.Repairs()) && !slices.ContainsFunc(c.names(), func(m string) bool {
+	accepts := len(c.absent) == 0 && order.Mode.Repairs() && order.Mode != schema.VerifyScheduled
+	return !accepts && !slices.ContainsFunc(c.names(), func(m string) bool {
 		kind := before[m].Defect.Kind
 		lacksOtherSide := (kind == schema.DefectTie && absentTie) || (kind == schema.DefectChanged && len(c.absent) > 0)
 		return !isMinority(kind) && !lacksOtherSide
@@ -94,9 +105,9 @@ func judgeRecheck(run schema.VerifyRun, c census, diffs differences, before verd
 		case !compared:
 			continue
 		case v.Outcome == schema.CopyDifferent:
-			v = schema.VerifyVerdict{Order: v.Order, Outcome: schema.CopyRepaired, Equal: run.Began, Repaired: v.Defect.Bytes}
+			v = schema.VerifyVerdict{Order: v.Order, Outcome: schema.CopyRepaired, Equal: run.Began, Repaired: v.Repaired + v.Defect.Bytes}
 		case v.Outcome == schema.CopyUnproven:
-			v = schema.VerifyVerdict{Order: v.Order, Outcome: schema.CopyEqual, Equal: run.Began}
+			v = schema.VerifyVerdict{Order: v.Order, Outcome: intactOutcome(v.Repaired), Equal: run.Began, Repaired: v.Repaired}
 		}
 		after[m] = v
 	}
@@ -140,8 +151,6 @@ func defectOf(m string, participants []string, diffs differences, barrier schema
 			kind = schema.DefectOutnumbered
 		case len(diff.Good) == 0:
 			kind = schema.DefectTie
-		case diff.ByDigest:
-			kind = schema.DefectChanged
 		}
 		d.add(kind, barrier, diff.Range)
 	}
@@ -186,6 +195,8 @@ func sources(order schema.VerifyOrder, node string, participants []string, d Dif
 		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
 	case len(d.Good) > 0:
 		return d.Good
+	case order.Mode == schema.VerifyScheduled:
+		return nil // the outnumbered copy can be the right one
 	}
 	return d.Most
 }

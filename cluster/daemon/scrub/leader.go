@@ -3,7 +3,6 @@ package scrub
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"mars/cluster/daemon/replica"
@@ -64,8 +63,11 @@ func (l *leader) round(s *symlinktree.Snapshot, state verifystate.State, primary
 	case p.step == stepOrder:
 		if l.cfg.Shared.scheduled.CompareAndSwap(nil, l) {
 			l.r.Log.Info("starting a scrub", logkey.Because, f.cause())
-			replica.OwnedBy(l.r, schema.Verify.Of(l.r.Res)).Put(schema.VerifyOrder{Token: state.NextToken(l.r.Tree.Clock().Now()),
-				Mode: schema.VerifyCompare, Host: l.r.Node})
+			order := schema.VerifyOrder{Token: state.NextToken(l.r.Tree.Clock().Now()), Mode: schema.VerifyScheduled}
+			if f.editDue {
+				order.Mode, order.Host = schema.VerifyCompare, l.r.Node
+			}
+			replica.OwnedBy(l.r, schema.Verify.Of(l.r.Res)).Put(order)
 		}
 	default:
 		l.jobOrder, l.job = p.run.Order.Token, l.start(func(ctx context.Context) error { return l.execute(ctx, p) })
@@ -141,18 +143,13 @@ func (e *env) survey(s *symlinktree.Snapshot) survey {
 	return survey{links: s, res: e.r.Res, primary: e.r.Node, alive: e.cfg.Alive(), maxDelay: e.cfg.Timeout / 2}
 }
 
-// due reports whether the interval has passed since the last scrub request. If not, it arranges to wake the resource
-// then. It goes by the stamp of the link, because the token stays in the future after a clock was ahead.
+// due reports whether the schedule asks for a scrub. If not, it arranges to wake the resource when it will.
 func (l *leader) due(s *symlinktree.Snapshot) bool {
-	seconds, last := schema.VerifyInterval.Of(l.r.Res).Get(s), schema.Verify.Of(l.r.Res).Read(s)
-	if seconds <= 0 || schema.IsEmergency.Of(l.r.Res, l.r.Node).Get(s) {
+	left, isScheduled := untilDue(s, l.r.Res, l.cfg.Age)
+	if !isScheduled || schema.IsEmergency.Of(l.r.Res, l.r.Node).Get(s) {
 		l.setAlarm(0)
 		return false
 	}
-	if last.State != schema.Present {
-		return true
-	}
-	left := time.Duration(min(seconds, math.MaxInt32))*time.Second - l.cfg.Age(last.Stamp)
 	l.setAlarm(left)
 	return left <= 0
 }

@@ -33,7 +33,7 @@ type leadFacts struct {
 	node     string
 	layout   volume.Layout // of this node
 	members  []memberFacts
-	due      bool          // the interval has passed since the last request, or editDue is set
+	due      bool          // the schedule asks for a scrub, or editDue is set
 	editDue  bool          // a disk that may have been edited can be compared
 	suspects []string      // the members whose disks may have been edited, while no scrub is active
 	excluded bool          // another operation keeps the pending request from starting
@@ -46,7 +46,7 @@ func (f leadFacts) cause() string {
 	if f.editDue {
 		return "another program may have written to the disk of " + strings.Join(f.suspects, ", ")
 	}
-	return "the interval has passed"
+	return "its schedule asks for it"
 }
 
 // step is the kind of a leadPlan.

@@ -15,6 +15,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
+	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
@@ -38,9 +39,6 @@ type scanner struct {
 	removing *job                             // the last one that deletes snapshots
 	seen     map[schema.VerifyToken]time.Time // when this marsd saw each snapshot first
 	noFile   bool                             // the digest file is known to be removed
-
-	adoption    *job               // the last one that adopts an agreement
-	sumsRemoved schema.VerifyToken // the last barrier whose sums were removed
 }
 
 // reading is a running scan.
@@ -51,6 +49,17 @@ type reading struct {
 	read      atomic.Int64
 	published time.Time
 	result    *Summary // valid when the job has ended; nil: it has not finished
+
+	eng          *device.Engine
+	healedBefore int64 // the counter of eng, without what this scan has healed before an interruption
+	checked      bool  // the checksums have covered the disk at each look so far
+}
+
+// progress returns the state of the scan for its link.
+func (r *reading) progress() schema.VerifyScan {
+	r.checked = r.checked && r.eng.Checksums().Covered == r.eng.Size()
+	return schema.VerifyScan{Mark: r.barrier, State: schema.ScanReads, Read: r.read.Load(), Total: r.total,
+		Checked: r.checked, Healed: r.eng.Counters().HealedDiskBytes - r.healedBefore}
 }
 
 // maxFailures is the number of failed attempts after which a member does not take part.
@@ -74,12 +83,11 @@ func (c *scanner) round(s *symlinktree.Snapshot, state verifystate.State) {
 		r.cancel()
 	case r != nil && time.Since(r.published) >= c.cfg.Publish:
 		r.published = time.Now()
-		c.link.Put(schema.VerifyScan{Mark: r.barrier, State: schema.ScanReads, Read: r.read.Load(), Total: r.total})
+		c.link.Put(r.progress())
 	case r == nil && p.read && c.retry.Reason() == "":
 		c.startReading(state.Run, f.own)
 	}
 	c.removeSnapshots(p.remove)
-	c.followAgreement(s, state)
 	if !state.Running() && state.Run.Mark != 0 {
 		c.removeDigests()
 	}
@@ -151,12 +159,24 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 	}
 	l := knownLayout(eng.Layout(), schema.Layout.Of(c.r.Res).Get(c.r.Tree)).Cut(snap.Size())
 	r := &reading{barrier: run.Mark, total: amountBefore(l, run.Only, snap.Size())}
-	if own.Mark == run.Mark {
+	r.eng = eng
+	r.healedBefore = eng.Counters().HealedDiskBytes
+	r.checked = eng.Checksums().Covered == eng.Size()
+	if own.Mark == run.Mark && own.Total > 0 { // it continues
 		r.read.Store(own.Read)
+		r.healedBefore -= own.Healed
+		r.checked = r.checked && own.Checked
 	}
 	scan := ScanJob{FS: c.r.FS, File: c.digestFile(), Token: run.Mark.String(), Snapshot: snap, Rate: c.cfg.Shared.Share,
 		Holes: holes(l), Progress: func(off int64) { r.read.Store(amountBefore(l, run.Only, off)) }}
 	scan.HidesHoles = func(off, end int64) (int64, bool) { return eng.HidesHoles(off, end) }
+	scan.Key = scrubsums.Key(run.Key)
+	switch {
+	case run.Order.Mode == schema.VerifyScheduled:
+		scan.Rate = c.cfg.Shared.yieldingShare(eng.Counters)
+	case run.Order.Mode == schema.VerifyForce && run.Order.Host == c.r.Node:
+		scan.Accept = eng.AcceptBlocks
+	}
 	for _, span := range run.Only {
 		scan.Only = append(scan.Only, span)
 	}
@@ -165,7 +185,7 @@ func (c *scanner) startReading(run schema.VerifyRun, own schema.VerifyScan) {
 	r.job = c.start(func(ctx context.Context) error {
 		c.cfg.Shared.readers.Add(1)
 		defer c.cfg.Shared.readers.Add(-1)
-		sum, err := c.scanAndReview(ctx, run, scan)
+		sum, err := Scan(ctx, scan)
 		if err == nil {
 			r.result = &sum
 		}
@@ -185,8 +205,13 @@ func (c *scanner) collect() {
 		return
 	}
 	if sum := r.result; sum != nil {
-		err = c.link.Set(schema.VerifyScan{Mark: r.barrier, State: schema.ScanDone, Read: r.total, Total: r.total,
-			Size: sum.Size, Unreadable: sum.Unreadable, Digest: sum.Digest})
+		done := r.progress()
+		done.State = schema.ScanDone
+		done.Read = r.total
+		done.Size = sum.Size
+		done.Unreadable = sum.Unreadable
+		done.Digest = sum.Digest
+		err = c.link.Set(done)
 		if err == nil {
 			c.retry.OK()
 		}

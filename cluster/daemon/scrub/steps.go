@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"mars/cluster/daemon/replica"
+	"mars/cluster/model/exclusion"
 	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/scrubsums"
 	"mars/internal/sys/logkey"
 	"mars/logfile"
 	"mars/symlinktree"
@@ -42,12 +42,8 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 	}
 	before := e.verdicts()
 	found := judge(run, p.census, diffs, before)
-	result := comparison{census: p.census, run: run, diffs: diffs, found: found}
-	held := e.holdRepair(run, p.census, found)
+	held := e.holdRepair(run, p.census, found) || e.yieldsRepair(run)
 	if held || isEmpty(diffs) || !run.Order.Mode.Repairs() || run.Phase == schema.PhaseRecheck {
-		if err := e.publishAgreement(ctx, result); err != nil {
-			return err
-		}
 		run.Phase = schema.PhaseDone
 		run.Mark = max(run.Mark, verifystate.Read(e.r.Tree, e.r.Res).Run.Mark)
 		return e.publish(ctx, run, found)
@@ -67,9 +63,6 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 		e.r.Log.Error("verify: the repair is not complete", logkey.Err, err)
 		noteNotRepaired(found, err.Error())
 	}
-	if err := e.publishAgreement(ctx, result); err != nil {
-		return err
-	}
 	run.Phase = schema.PhaseRecheck
 	run.Tries = 0
 	run.Only = cover(diffs)
@@ -77,6 +70,11 @@ func (e *env) execute(ctx context.Context, p leadPlan) error {
 		return err
 	}
 	return e.publish(ctx, run, found)
+}
+
+// yieldsRepair reports whether a scheduled scrub must not repair, because another operation has begun meanwhile.
+func (e *env) yieldsRepair(run schema.VerifyRun) bool {
+	return run.Order.Mode == schema.VerifyScheduled && exclusion.Check(e.r.Links(), e.r.Res, exclusion.Repair, nil) != nil
 }
 
 // noteNotRepaired tells in the verdicts why the copies that differ were not repaired.
@@ -101,7 +99,7 @@ func (e *env) barrier(ctx context.Context, run schema.VerifyRun) (_ schema.Verif
 	now := e.r.Tree.Clock().Now()
 	run.Mark = verifystate.Read(e.r.Tree, e.r.Res).NextToken(now)
 	run.Tries++
-	run = e.withKey(run)
+	run.Key = 0
 	if run.Phase == schema.PhaseCompare {
 		run.Began = schema.VerifyToken(now)
 	}
@@ -235,10 +233,6 @@ func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census)
 		}
 		m := ScannedMember{Name: p.name, Digests: digestStream{digests, p.source, &failed},
 			Vote: votesOf(p.name, c.names(), before, copiedByMove(placement, p.name, e.r.Node)), Origin: e.origin(p.name, before[p.name])}
-		if e.digestsDecide(before[e.r.Node]) {
-			m.Remembered = e.fetchTable(ctx, p, barrier, scrubsums.Remembered, &failed)
-			m.Scanned = e.fetchTable(ctx, p, barrier, scrubsums.Scanned, &failed)
-		}
 		members = append(members, m)
 	}
 	diffs, err := compare(ctx, members)
@@ -251,11 +245,11 @@ func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census)
 	return diffs, err
 }
 
-// fetchDigests returns the digest file of a member, or one of its tables; see readDigests.
+// fetchDigests returns the digest file of a member.
 func (e *env) fetchDigests(ctx context.Context, member, token string) (io.Reader, error) {
 	if member == e.r.Node {
 		own := ownDigests{e, token}
-		length, err := e.readDigests(token, nil, 0)
+		length, err := e.ReadDigests(token, nil, 0)
 		return bufio.NewReaderSize(io.NewSectionReader(own, 0, length), 1<<20), err
 	}
 	peer := e.cfg.Peer(member)
@@ -272,7 +266,7 @@ type ownDigests struct {
 }
 
 func (d ownDigests) ReadAt(p []byte, off int64) (int, error) {
-	if _, err := d.readDigests(d.token, p, off); err != nil {
+	if _, err := d.ReadDigests(d.token, p, off); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -14,7 +14,6 @@ import (
 	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/storage/extent"
-	"mars/internal/storage/scrubsums"
 	"mars/internal/storage/snapshot"
 	"mars/internal/sys/wait"
 	"mars/internal/sys/window"
@@ -26,7 +25,6 @@ import (
 // Config connects a Verifier with its node.
 type Config struct {
 	Snapshots *snapshot.Store
-	ScrubSums *scrubsums.Store
 	Shared    *Shared
 	Transfers *window.Budget // bounds the memory of all transfers of the node
 
@@ -46,26 +44,6 @@ type Config struct {
 	KeptWrites func(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (logfile.SectorSums, error)
 }
 
-// Shared is what the verifiers of one node have in common. Its zero value has no limit of the rate.
-type Shared struct {
-	rate    atomic.Int64
-	readers atomic.Int64
-	// scheduled is the leader whose scheduled run is active. A node starts one at a time, so that snapshots stay
-	// short-lived.
-	scheduled atomic.Pointer[leader]
-}
-
-// SetRate limits the bytes per second that all resources together read; 0: no limit.
-func (s *Shared) SetRate(bytes int64) { s.rate.Store(bytes) }
-
-// Share returns the rate of one reader.
-func (s *Shared) Share() int64 {
-	if rate := s.rate.Load(); rate > 0 {
-		return max(1, rate/max(1, s.readers.Load()))
-	}
-	return 0
-}
-
 // Verifier carries out this node's share of the scrubs of one resource, and leads them while the node is primary. Its
 // methods are for the run goroutine of the resource, unless they say otherwise.
 type Verifier struct {
@@ -83,9 +61,6 @@ type env struct {
 	ctx  context.Context
 	stop context.CancelFunc
 	jobs sync.WaitGroup
-
-	adopting wait.Mutex
-	adopted  atomic.Int64 // the barrier of the last agreement that this marsd has carried out
 }
 
 // New returns a Verifier that does nothing before Round. Its work in the background ends with ctx.
@@ -111,6 +86,7 @@ func (v *Verifier) Round(s *symlinktree.Snapshot, primary bool) {
 	state := verifystate.Read(s, v.r.Res)
 	v.oldestNeeded.Store(int64(state.OldestNeeded()))
 	v.withdrawSettledSign(s)
+	v.withdrawSettledChange(s)
 	v.scanner.round(s, state)
 	v.leader.round(s, state, primary)
 }
@@ -146,16 +122,7 @@ func (v *Verifier) AtBarrier(token string) (snapshot.Spec, bool) {
 
 // ReadDigests fills p from the complete digest file of a barrier, and returns the length of the file. It can be called
 // from any goroutine.
-func (v *Verifier) ReadDigests(token string, p []byte, off int64) (length int64, err error) {
-	return v.readDigests(token, p, off)
-}
-
-// readDigests reads a table of the scrub checksums instead of the digest file if its name follows the barrier in the
-// token.
-func (e *env) readDigests(token string, p []byte, off int64) (length int64, err error) {
-	if barrier, table, found := strings.Cut(token, tableSeparator); found {
-		return e.cfg.ScrubSums.ReadTable(scrubsums.Table(table), barrier, p, off)
-	}
+func (e *env) ReadDigests(token string, p []byte, off int64) (length int64, err error) {
 	return readAt(e.r.FS, e.digestFile(), token, p, off)
 }
 
@@ -166,7 +133,7 @@ func (v *Verifier) Forget() error {
 	if err := v.publishOrigin(source); err != nil {
 		return err
 	}
-	publishChange(v.r, schema.Defect{})
+	v.withdrawChange()
 	if err := v.withdrawSign(v.r.Tree.Clock().Now()); err != nil {
 		return err
 	}

@@ -10,8 +10,9 @@ import (
 
 // User is a resource that takes space on this node.
 type User struct {
-	Storage *Storage
-	Logs    int64 // bytes
+	Storage   *Storage
+	Logs      int64 // bytes
+	Checksums int64 // bytes in the file system of the logs
 }
 
 // ResyncRoom returns what the budget of the node offers to a further automatic resync.
@@ -23,7 +24,7 @@ func (r *Room) ResyncRoom() space.ResyncRoom {
 	return use.Room()
 }
 
-// Yielding returns how many bytes snapshots and recovery windows give back when the logs need them.
+// Yielding returns how many bytes checksums, snapshots and recovery windows give back when the logs need them.
 func (r *Room) Yielding() int64 {
 	use, _ := r.measure()
 	if use.Separate {
@@ -61,6 +62,7 @@ func (r *Room) measure() (use space.ResyncUse, known bool) {
 	for _, user := range users {
 		if !use.Separate {
 			use.Logs += user.Logs
+			use.Yielding += user.Checksums
 		}
 		user.Storage.addTo(&use)
 	}

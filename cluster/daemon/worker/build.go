@@ -35,7 +35,7 @@ func (w *Worker) buildParts() {
 	w.buildDevices(leftVolumes)
 	w.auto = w.newAutoPart()
 	w.service = w.newServicePart()
-	w.scrubSums = scrub.NewScrubSums(w.Replica, w.shared.Peers)
+	w.editSigns = scrub.NewEditSigns(w.Replica)
 	w.openSnapshots(leftSnapshots)
 	w.Freezer = &pitr.Freezer{Replica: w.Replica}
 	w.buildLogs()

@@ -18,6 +18,7 @@ import (
 	"mars/cluster/model/elapsed"
 	"mars/cluster/model/space"
 	"mars/device"
+	"mars/internal/storage/blocksums"
 	"mars/internal/sys/pagecache"
 	"mars/internal/sys/vfs"
 	"mars/internal/sys/window"
@@ -54,6 +55,7 @@ type Config struct {
 	Emergency     bool
 	Throttle      device.Throttle
 	IndexMemory   int64
+	ChecksumCache int64
 	SyncSizes     device.SyncSizes
 	SnapshotDir   string
 	SecretDir     string                 // it also has the named backup targets
@@ -109,6 +111,7 @@ type SpaceMonitor interface {
 type limits struct {
 	transfers    *window.Budget // memory of resyncs, repairs, rollbacks and moves
 	verifiers    scrub.Shared
+	checksums    *blocksums.Cache
 	slots        resync.Slots
 	backlogs     logs.BacklogSpace
 	archiveTurns archiver.Turns

@@ -53,7 +53,7 @@ func (p *roomPart) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Tran
 func (s *Set) SpaceUsers() (users []snapshots.User) {
 	for _, w := range s.All() {
 		logs, _ := w.LogUse()
-		users = append(users, snapshots.User{Storage: w.Snapshots, Logs: logs})
+		users = append(users, snapshots.User{Storage: w.Snapshots, Logs: logs, Checksums: w.checksumBytes()})
 	}
 	return users
 }

@@ -44,6 +44,7 @@ func (w *Worker) listParts() []replica.Part {
 		syncPart{syncer: w.Syncer, limit: w.syncLimit},
 		readRepairPart{replicas: w.Replicas},
 		repair.NewRepairer(w.ctx, w.Replica, w.cfg.RetryMax),
+		w.newChecksumPart(),
 		w.changeTracking,
 		logs.NewBlankCheck(w.ctx, w.Replica),
 	}

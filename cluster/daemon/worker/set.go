@@ -10,6 +10,7 @@ import (
 	"mars/cluster/model/remote"
 	"mars/cluster/plan"
 	"mars/internal/format/schema"
+	"mars/internal/storage/blocksums"
 	"mars/internal/sys/window"
 	"mars/symlinktree"
 )
@@ -30,6 +31,7 @@ type Set struct {
 func NewSet(cfg Config) *Set {
 	set := &Set{cfg: cfg, workers: make(map[symlinktree.Resource]*Worker)}
 	set.limits.transfers = window.NewBudget(window.NodeBytes)
+	set.limits.checksums = blocksums.NewCache(cfg.ChecksumCache)
 	set.limits.archiveTurns = archiver.NewTurns()
 	set.limits.firstImages = archiver.NewFirstImages()
 	return set

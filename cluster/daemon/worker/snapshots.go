@@ -38,7 +38,7 @@ func (w *Worker) openSnapshots(left map[schema.SnapshotPart]export.Leftover) {
 	w.Snapshots = snapshots.OpenStorage(w.Replica, w.shared.SnapshotRoom, cfg)
 	w.PITR = pitr.New(w.Replica, pitr.Config{
 		Store: w.Snapshots.Store, Now: w.cfg.Now, Peer: w.shared.Peers.Client, Alive: w.shared.Peers.Alive,
-		Poll: w.cfg.Scan, Timeout: pitrTimeoutScans * w.cfg.Scan, Ends: w.Closing.Load, ScrubSums: w.scrubSums,
+		Poll: w.cfg.Scan, Timeout: pitrTimeoutScans * w.cfg.Scan, Ends: w.Closing.Load,
 		Room: w.Snapshots.CheckRoom, LogsShort: w.logsShort, ReadRate: w.limits.verifiers.Share, Transfers: w.limits.transfers,
 		BeforeRewind: w.clients.NewEpoch, Fenced: w.Fencing.Fenced, AwaitStandbys: w.Fencing.AwaitConfirmed,
 		ListenFeed: func() (net.Listener, error) { return w.shared.Exports.ListenFeed(w.Res) },
@@ -51,7 +51,7 @@ func (w *Worker) openSnapshots(left map[schema.SnapshotPart]export.Leftover) {
 	})
 	w.Archiver = archiver.New(w.Replica, archiver.Config{
 		Store: w.Snapshots.Store, PITR: w.PITR, Now: w.cfg.Now, Peer: w.shared.Peers.Client,
-		Poll: w.cfg.Scan, SecretDir: w.cfg.SecretDir, ScrubSums: w.scrubSums,
+		Poll: w.cfg.Scan, SecretDir: w.cfg.SecretDir,
 		Turns: w.limits.archiveTurns, FirstImages: w.limits.firstImages, ReadRate: w.limits.verifiers.Share,
 	})
 	w.policyController = &archiver.PolicyController{

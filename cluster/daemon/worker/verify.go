@@ -16,7 +16,7 @@ const (
 // newVerifier connects the verifier of a resource with this node.
 func (w *Worker) newVerifier() *scrub.Verifier {
 	return scrub.New(w.ctx, w.Replica, scrub.Config{
-		Snapshots: w.Snapshots.Store, ScrubSums: w.scrubSums, Shared: &w.limits.verifiers, Transfers: w.limits.transfers,
+		Snapshots: w.Snapshots.Store, Shared: &w.limits.verifiers, Transfers: w.limits.transfers,
 		Grace: VerifyGraceScans * w.cfg.Scan, Timeout: verifyTimeoutScans * w.cfg.Scan, Publish: w.cfg.Scan,
 		RetryMin: w.cfg.RetryMin, RetryMax: w.cfg.RetryMax,
 		Peer: w.shared.Peers.Client, Alive: w.shared.Peers.Alive, Room: w.roomForRepair, KeptWrites: w.PITR.KeptWrites,

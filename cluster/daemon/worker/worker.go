@@ -25,7 +25,7 @@ import (
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
-	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/editsign"
 	"mars/internal/sys/logkey"
 	"mars/symlinktree"
 )
@@ -85,7 +85,7 @@ type Worker struct {
 	switcher         *logs.Switcher
 	preResync        *resync.PreResyncKeeper
 	resizer          *attach.Resizer
-	scrubSums        *scrubsums.Store
+	editSigns        *editsign.Store
 	syncMode         *syncModePart
 	changeTracking   *resync.Tracking
 	service          *services.Part

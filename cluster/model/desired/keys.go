@@ -59,6 +59,7 @@ var (
 	AutoResync     = switchOf(setting.AutoResync, func(s *Spec) *bool { return &s.AutoResync })
 	Follow         = switchOf(setting.Follow, func(s *Spec) *bool { return &s.Follow })
 	Activation     = switchOf(setting.Activation, func(s *Spec) *bool { return &s.Activation })
+	Checksums      = switchOf(setting.Checksums, func(s *Spec) *bool { return &s.Checksums })
 	VerifyInterval = keyOf(setting.VerifyInterval.Row, seconds("", func(s *Spec) *int64 { return &s.VerifyInterval }))
 	CheckLimits    = keyOf(setting.CheckLimits.Row, field("", func(s *Spec) *setting.Text { return &s.CheckLimits }, parseLimits,
 		func(t setting.Text) string { return cmp.Or(strings.ReplaceAll(t.Stored, ",", " "), "default") }))

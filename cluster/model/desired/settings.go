@@ -25,6 +25,7 @@ type Spec struct {
 	Failover           schema.FailoverSettings
 	AutoResync         bool
 	Follow, Activation bool
+	Checksums          bool
 	VerifyInterval     int64 // seconds
 	CheckLimits        setting.Text
 	Drills             schema.DrillSchedule
@@ -35,7 +36,10 @@ type Spec struct {
 
 // Initial returns the values of a new resource in pools, without defaults.
 func Initial() Spec {
-	return Spec{Copies: schema.CopyPolicy{Copies: 2}, SyncDurable: true, AutoResync: true}
+	return Spec{
+		Copies: schema.CopyPolicy{Copies: 2}, SyncDurable: true, AutoResync: true,
+		Checksums: true, VerifyInterval: schema.DefaultVerifyInterval,
+	}
 }
 
 // SpecOf reads the values of a resource.
@@ -45,7 +49,7 @@ func SpecOf(t schema.Reader, r symlinktree.Resource) Spec {
 		Failover: schema.AutoFailover.Of(r).Get(t), Follow: schema.Follow.Of(r).Get(t), Activation: !schema.Activation.Of(r).Is(t, false),
 		VerifyInterval: schema.VerifyInterval.Of(r).Get(t), Retention: schema.WantedRetention.Of(r).Get(t), Archive: schema.WantedArchive.Of(r).Get(t),
 		SyncDurable: schema.SyncDurable.Of(r).Get(t), AutoResync: schema.AutoResync.Of(r).Get(t), Service: serviceOf(service.Declared(t, r)),
-		Drills: drill.ScheduleOf(t, r),
+		Drills: drill.ScheduleOf(t, r), Checksums: schema.Checksums.Of(r).Get(t),
 	}
 	s.CheckLimits, _ = parseLimits(schema.CheckLimits.Of(r).Get(t)) // broken limits do not count
 	if s.BlockSize == 0 {

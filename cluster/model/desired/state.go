@@ -77,8 +77,8 @@ type Stored struct {
 	Defaults Settings `json:"defaults,omitempty"`
 	Voters   []string `json:"voters,omitempty"`
 
-	// SafeDefaults is false in documents of the versions up to 0.7. They have off for sync-durable and auto-resync also
-	// if the user has not chosen that, and leave out min-copies if it is 1.
+	// SafeDefaults is false in documents of the versions up to 0.7. They have off for sync-durable, auto-resync and
+	// verify-interval also if the user has not chosen that, and leave out min-copies if it is 1.
 	SafeDefaults bool `json:"safe_defaults,omitempty"`
 
 	Origin *schema.ContentOrigin `json:"origin,omitempty"` // nil: it is not known
@@ -114,6 +114,9 @@ func ParseDocument(text []byte) (d Stored, err error) {
 	if !d.SafeDefaults {
 		delete(d.Settings, SyncDurable.Name)
 		delete(d.Settings, AutoResync.Name)
+		if d.Settings[VerifyInterval.Name] == Off {
+			delete(d.Settings, VerifyInterval.Name)
+		}
 		if Initial().With(d.Settings).TakesDefaultMinCopies() {
 			d.Settings[AutoFailover.Name+".min-copies"] = "1"
 		}

@@ -107,9 +107,10 @@ func (x reader) resizes() []Operation {
 	}}
 }
 
-// OfVerify returns the kind of a scrub with a mode.
+// OfVerify returns the kind of a scrub that begins with a mode. A scheduled one counts as a repair only once it writes,
+// so that it keeps no rollback from starting.
 func OfVerify(mode schema.VerifyMode) Kind {
-	if mode.Repairs() {
+	if mode.Repairs() && mode != schema.VerifyScheduled {
 		return Repair
 	}
 	return Verify
@@ -122,7 +123,7 @@ func (x reader) verify() []Operation {
 	}
 	op := Operation{Kind: Verify, Host: x.primary, Text: "a scrub is running",
 		Hint: fmt.Sprintf("wait until it has finished, or: marsadm verify-stop %s", x.r)}
-	if s.Latest().Mode.Repairs() {
+	if OfVerify(s.Latest().Mode) == Repair || (s.Running() && s.Run.Phase == schema.PhaseRepair) {
 		op.Kind, op.Text = Repair, "a scrub with --repair is running"
 	}
 	return []Operation{op}

@@ -55,6 +55,4 @@ type ArchiveResult struct {
 	Stale string    `json:"stale,omitempty"` // why the recovery point can lack writes of the primary
 
 	LostBytes int64 `json:"lost_bytes,omitempty"` // the bytes that a backup lacks, because no member could read them
-
-	HasWrongBlocks bool `json:"wrong,omitempty"` // of a backup; see Header
 }

@@ -10,16 +10,12 @@ import (
 )
 
 // Filled is the result of the job Fill, which copies a snapshot or a restored backup into a new resource. In JSON it is
-// a text: the word "wrong" if it applies, the bad blocks as OFFSET+LENGTH, and then the position. A marsadm of an older
-// release does not expect all of that, and so leaves such a clone incomplete.
+// a text: the bad blocks as OFFSET+LENGTH, and then the position. A marsadm of an older release does not expect all
+// of that, and so leaves such a clone incomplete.
 type Filled struct {
 	End       logrecord.Position // the log position after the last copied write
 	BadBlocks extent.Ranges      // of the clone; no member could read them in the source
-
-	HasWrongBlocks bool // chunks were copied although they contradict their scrub checksums
 }
-
-const wrongPrefix = "wrong "
 
 // MarshalText implements encoding.TextMarshaler.
 func (f Filled) MarshalText() ([]byte, error) {
@@ -27,17 +23,12 @@ func (f Filled) MarshalText() ([]byte, error) {
 	if len(f.BadBlocks) > 0 {
 		text = fmt.Sprintf("%v %s", schema.Spans(f.BadBlocks), text)
 	}
-	if f.HasWrongBlocks {
-		text = wrongPrefix + text
-	}
 	return []byte(text), nil
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (f *Filled) UnmarshalText(text []byte) (err error) {
-	rest, hasWrongBlocks := strings.CutPrefix(string(text), wrongPrefix)
-	f.HasWrongBlocks = hasWrongBlocks
-	words := strings.Split(rest, " ")
+	words := strings.Split(string(text), " ")
 	last := len(words) - 1
 	for _, word := range words[:last] {
 		var r extent.Range

@@ -15,6 +15,7 @@ const (
 	ByDurability                         // whether the members confirm only durable writes
 	ByStandbys                           // whether a member would be promoted
 	ByProofs                             // the results of scrubs
+	ByChecksums                          // whether the members have the space for them
 	ByRecoveryWindow                     // the recovery window that the members keep
 	ByArchive                            // the recovery points in the target
 	ByService                            // what the members report about mounts, units and the virtual IP

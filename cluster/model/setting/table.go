@@ -1,6 +1,8 @@
 package setting
 
 import (
+	"strconv"
+
 	"mars/internal/format/conf"
 	"mars/internal/format/schema"
 )
@@ -94,8 +96,13 @@ var (
 	})
 	VerifyInterval = add(parseInterval, Row{
 		Key: "verify-interval", Command: "set-verify-interval", Syntax: oneWord("INTERVAL"),
-		Scope: OfResource, Default: "0", Fates: withResource, Evidence: ByProofs,
+		Scope: OfResource, Default: strconv.Itoa(schema.DefaultVerifyInterval), Fates: withResource, Evidence: ByProofs,
 		Links: []Link{{schema.VerifyInterval.Row, asSpan}},
+	})
+	Checksums = add(parseSwitch("set-checksums"), Row{
+		Key: "checksums", Command: "set-checksums", Syntax: oneWord("on|off"),
+		Scope: OfResourceByAnyNode, Default: "on", Fates: withResource, Evidence: ByChecksums,
+		Links: []Link{{schema.Checksums.Row, asSwitch}},
 	})
 	Rehearse = add(parseDrillInterval, Row{
 		Key: "rehearse", Command: "set-rehearse", Syntax: oneWord("SPAN|off"),

@@ -25,7 +25,7 @@ type ResyncUse struct {
 	Size     int64   // without the reserve; 0: unknown
 	Free     int64   // beyond the reserve that all snapshots have to leave; negative if that is in use
 	Logs     int64   // of all resources
-	Yielding int64   // snapshots and recovery windows that are dropped when space is short
+	Yielding int64   // checksums, snapshots and recovery windows that are dropped when space is short
 	Resyncs  []int64 // the pre-resync snapshot of each resync that pauses for it
 	// Separate is set for a file system without logs, on which one resync can take the part of the logs, too.
 	Separate bool

@@ -3,7 +3,7 @@ package space
 // Backlogs describes what competes with the logs that the disks of a node still lack. The amounts are bytes.
 type Backlogs struct {
 	Spare    int64 // free until a resource enters emergency mode
-	Yielding int64 // snapshots and recovery windows that are dropped when space is short
+	Yielding int64 // checksums, snapshots and recovery windows that are dropped when space is short
 	Logs     int64 // of all resources
 	Backlog  int64 // the part of Logs that the disks lack
 	Total    int64 // the size of the file system

@@ -1,18 +1,20 @@
 package verifystate
 
 import (
-	"slices"
-
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
 
-// Changed returns where a member has found that its copy contradicts the scrub checksums. It is zero if a repair has
-// corrected or accepted that since.
+// Changed returns where the copy of a member has contradicted the scrub checksums of an earlier version. It is zero if a
+// repair has corrected or accepted that since.
 func Changed(t schema.Reader, r symlinktree.Resource, member string) schema.Defect {
 	change := schema.ContentChanged.Of(r, member).Get(t)
-	agreement := schema.VerifyAgreed.Of(r).Get(t)
-	if agreement.Mark >= change.Found && slices.Contains(agreement.Settled, member) {
+	if change.Kind == "" {
+		return change
+	}
+	verdict, order := schema.Verified.Of(r, member).Get(t), Read(t, r).Run.Order
+	isAccepted := order.Mode == schema.VerifyForce && order.Token == verdict.Order && verdict.Outcome != schema.CopySkipped
+	if verdict.Order > change.Found && (isAccepted || verdict.Outcome == schema.CopyRepaired) {
 		return schema.Defect{}
 	}
 	return change

@@ -72,8 +72,8 @@ func WithEdit(t symlinktree.Reader, r symlinktree.Resource, e Edit) (members []s
 	return members
 }
 
-// ClosingEdit returns where the disk of a secondary was edited, if a majority or a scrub checksum proves that it differs
-// from what the log defines. Such a disk stays closed until a resync. A tie proves nothing. A primary stays open,
+// ClosingEdit returns where the disk of a secondary was edited, if a majority proves that it differs from what the log
+// defines. Such a disk stays closed until a resync. A tie proves nothing. A primary stays open,
 // because its clients have built on the edit.
 func ClosingEdit(t symlinktree.Reader, r symlinktree.Resource, member string) (d schema.Defect, closes bool) {
 	if EditOf(t, r, member) != EditFound {
@@ -82,6 +82,5 @@ func ClosingEdit(t symlinktree.Reader, r symlinktree.Resource, member string) (d
 	d = schema.Verified.Of(r, member).Get(t).Defect
 	primary := schema.Primary.Of(r).Get(t)
 	isSecondary := primary != member && slices.Contains(symlinktree.Members(t, r), primary)
-	isProven := d.Kind == schema.DefectOdd || d.Kind == schema.DefectChanged
-	return d, isSecondary && isProven
+	return d, isSecondary && d.Kind == schema.DefectOdd
 }

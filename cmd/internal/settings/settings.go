@@ -183,10 +183,13 @@ func (s *Settings) logFlags(f *pflag.FlagSet) {
 	f.Var(size(&c.PageCache, pagecache.MinLimit), "page-cache",
 		"how much of the page cache writes to all logs and disks may fill, at least 64M; "+
 			"marsd uses up to half of it as buffers for the recent logs; 0 = no limit and no such buffers")
+	f.Var(size(&c.ChecksumCache, 0), "checksum-cache",
+		"memory for the block checksums of all disks; each MiB covers almost 1 GiB of data, "+
+			"and a read of other data also reads its checksums")
 	f.Var(duration(&c.EventsAge), "events-age", "how long this node keeps the events of the cluster; at least 1d")
 	f.Var(size(&c.VerifyRate, 0), "verify-rate",
-		"how much a scrub (marsadm verify) reads per second from all disks of this node together, "+
-			"and how much it repairs; 0 = no limit")
+		"how much scrubs and the computation of checksums read per second from all disks of this node together, "+
+			"and how much a scrub repairs; 0 = no limit")
 	f.Var(size(&c.IndexMemory, 0), "index-memory",
 		"memory per resource for the index of data that is logged and not yet on the disk (64 bytes per extent); "+
 			"writes are throttled when a quarter is used, and wait when it is full")

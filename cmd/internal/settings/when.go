@@ -44,6 +44,7 @@ var When = map[string]string{
 	"discard-zeroes":               "TRIM does not free space of the disk",
 	"page-cache": "clients without a cache read what they have just written, " +
 		"many resources are busy at once, or the disks are spindles",
+	"checksum-cache":   "random I/O touches more than 240 GiB, or memory is short",
 	"verify-rate":      "a scrub takes too long, or slows applications down",
 	"index-memory":     "writes are throttled while the disk is slow, or memory is short",
 	"pools":            "marsd should make the disks of resources",

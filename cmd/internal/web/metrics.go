@@ -236,6 +236,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			o.resource(r.Report)
 			o.forecasts(r.Report)
 			o.badBlocks(r.Report)
+			o.checksums(r.Report)
 			o.service(r.Resource, r.Service)
 			o.healthCheck(r.Resource, r.HealthCheck)
 			o.copies(r.Report)
@@ -307,6 +308,7 @@ func (o out) load(res string, counts Counts) {
 		{readBytes, l.ReadBytes}, {writtenBytes, l.WriteBytes}, {fetchedBytes, l.FetchedBytes}, {replayed, l.ReplayBytes},
 		{diskBytes, l.WritebackBytes}, {syncedBytes, l.SyncSame + l.SyncDifferent},
 		{replicaReads, l.ReplicaReads}, {repairedBytes, l.HealedBytes},
+		{healedBlocks, l.HealedBlocks}, {correctedChecksums, l.CorrectedChecksums},
 	} {
 		o.put(c.m, float64(c.n), res)
 	}

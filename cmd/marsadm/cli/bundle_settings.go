@@ -18,6 +18,7 @@ var plainSettings = strings.Fields(`
 	nbd-block-size nbd-connections durability log-rotate-size log-format space-reserve snapshot-dir max-links
 	emergency emergency-hold write-throttle-start-percent write-throttle-end-percent write-throttle-ratelimit-kb
 	writeback-age disk-deadline start-alone-after discard-zeroes page-cache verify-rate index-memory pools allow-services cron
+	checksum-cache
 	heartbeat alive-window publish-interval retry-max notify-delay events-age http http-names log-level`)
 
 // fileSettings name files with keys. By mistake, they can have the key itself.

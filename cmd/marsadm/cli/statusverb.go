@@ -167,6 +167,7 @@ func (p *page) render(sum *status.Summary) string {
 	p.autoFailover(sum)
 	p.attachments(sum.Resources)
 	p.operations(sum.Resources)
+	p.checksums(sum.Resources)
 	p.protection(sum.Resources)
 	if p.all {
 		p.replicas(sum.Resources)

@@ -22,16 +22,16 @@ func verifyVerbs() []verb {
 	return []verb{{
 		name: "verify", args: "RES", suggestFor: "scrub compare",
 		help: "scrub: compare the disks of all members while the device is in use; --repair corrects them",
-		about: "Each member reads its disk at the same log position. The command waits for the result without a time " +
-			"limit unless --timeout is given; --watch shows the progress, --no-wait only starts it. Exit code 0: all " +
-			"copies are equal; 4: a copy differs or is unreadable, or all copies have changed without a write; 5: a " +
-			"member or a backup target was not compared. --repair writes the right content, also on the primary: that " +
-			"of the last scrub if the range was not written since, or else that of the majority, or else that of the " +
-			"copy that agrees with the log. If none of these decides, no copy changes, and the exit code is 4. The " +
-			"same holds if a disk that differs was changed while it was closed. With " +
-			"--repair --from HOST that member always wins, and with --repair --force the primary. Only these accept " +
-			"a change of all copies. The repair keeps the overwritten sectors, and prints the command with --kept " +
-			"that chooses them instead.",
+		about: "Each member reads its disk at the same log position, and heals the blocks that fail their checksums. " +
+			"The command waits for the result without a time limit unless --timeout is given; --watch shows the " +
+			"progress, --no-wait only starts it. Exit code 0: all copies are equal; 4: a copy differs or is " +
+			"unreadable, or the scrub has healed damage and --repair is not given; 5: a member or a backup target was " +
+			"not compared. Where copies differ although no checksum fails, --repair writes the right content, also on " +
+			"the primary: that of the majority, or else that of the copy that agrees with the log. If neither decides, " +
+			"no copy changes, and the exit code is 4. The same holds if a disk that differs was changed while it was " +
+			"closed. With --repair --from HOST that member always wins, and with --repair --force the primary. Only " +
+			"these accept a block that fails its checksum and cannot be healed. The repair keeps the overwritten " +
+			"sectors, and prints the command with --kept that chooses them instead.",
 		example: "marsadm verify r0 --watch",
 		options: uses(optRepair, optFromHost, optKept, optWatch.withHelp("show the progress (2)")),
 		res:     oneRes, json: true, unlimited: true, each: verify,
@@ -42,16 +42,23 @@ func verifyVerbs() []verb {
 		example: "marsadm verify-stop r0",
 		res:     oneRes, each: call(ops.StopVerify),
 	}, setVerb(setting.VerifyInterval, setVerifyInterval, verb{
-		help: "schedule a regular scrub, for example every 7d; 0 = never",
-		about: "INTERVAL is a duration such as 12h or 7d, or a number of seconds. The primary starts a scrub when " +
-			"the last one is that old, or at once if there was none. A scheduled scrub repairs nothing. A copy that " +
-			"has not been proven equal for two intervals raises a warning.",
+		help: "set how often marsd scrubs the copies, for example every 7d; 0 = never",
+		about: "INTERVAL is a duration such as 12h or 7d, or a number of seconds. The default is 30d, with a first " +
+			"scrub five minutes after the initial sync. With another interval, the primary starts a scrub when the " +
+			"last one is that old, or at once if there was none. A scheduled scrub repairs what checksums, the " +
+			"majority or the log decide. A copy that has not been proven equal for two intervals raises a warning.",
 		example:  "marsadm set-verify-interval r0 7d",
 		complete: offer("0", "1d", "7d", "30d"),
 	}), getVerb(setting.VerifyInterval.Row, verb{
 		help:    "print the scrub interval in seconds",
 		about:   "0 means that no scrub is scheduled.",
 		example: "marsadm get-verify-interval r0",
+	}), setVerb(setting.Checksums, setChecksums, verb{
+		help: "set whether each block has a checksum, which each read checks",
+		about: "The default is on: a block that fails its checksum is healed from another member. Turn it off if the " +
+			"disks of all members are on ZFS or btrfs, which have their own checksums. After on, the members read " +
+			"their disks once in the background.",
+		example: "marsadm set-checksums r0 off",
 	})}
 }
 
@@ -106,6 +113,8 @@ func verifyJSON(res string, copies []schema.VerifiedCopy) verifyReport {
 func setVerifyInterval(_ context.Context, j *job, interval time.Duration) error {
 	return ops.SetVerifyInterval(j.Session, interval)
 }
+
+func setChecksums(_ context.Context, j *job, on bool) error { return ops.SetChecksums(j.Session, on) }
 
 // verified writes when each copy was last proven equal.
 func (p *page) verified(list []status.ResourceSummary) {

@@ -24,11 +24,6 @@ func verifyRig(t *testing.T, verdicts map[string]schema.VerifyVerdict) *rig {
 			v.Order = state.Order.Token
 			_ = tree.Set(schema.Verified.Of("r0", host).To(v))
 		}
-		if agreed, ok := schema.VerifyAgreed.Of("r0").Lookup(tree); ok {
-			agreed.Order = state.Order.Token
-			agreed.Accepts = state.Order.Mode == schema.VerifyForce
-			_ = tree.Set(schema.VerifyAgreed.Of("r0").To(agreed))
-		}
 		_ = tree.Set(schema.VerifyRunning.Of("r0").To(schema.VerifyRun{Order: state.Order, Phase: schema.PhaseDone}))
 		return true
 	}
@@ -83,12 +78,13 @@ func TestRepairOfTie(t *testing.T) {
 	}
 }
 
-// Equal copies that contradict their scrub checksum are no success, unless the command accepts the change.
+// Equal copies that have changed without a write are no success, unless the command accepts the change.
 func TestVerifyOfChangedData(t *testing.T) {
 	t.Parallel()
 	equal := schema.VerifyVerdict{Outcome: schema.CopyEqual}
 	r := verifyRig(t, map[string]schema.VerifyVerdict{"hosta": equal, "hostb": equal, "hostc": equal})
-	must(t, r.tree().Set(schema.VerifyAgreed.Of("r0").To(schema.Agreement{Unmatched: schema.Spans{{Len: 65536}}})))
+	change := schema.Defect{Kind: schema.DefectChanged, Found: 1, Bytes: 65536, Count: 1, Spans: schema.Spans{{Len: 65536}}}
+	must(t, r.tree().Set(schema.ContentChanged.Of("r0", "hostb").To(change)))
 	for args, exit := range map[string]int{
 		"verify r0":                  ExitDifferent,
 		"verify r0 --repair":         ExitDifferent,
@@ -96,9 +92,34 @@ func TestVerifyOfChangedData(t *testing.T) {
 	} {
 		res := r.run(strings.Fields(args)...)
 		saysEqual := strings.Contains(res.out, "copies of r0 are equal")
-		if res.code != exit || saysEqual != (exit == ExitDone) || !strings.Contains(res.err, "changed without a write") {
+		saysChanged := strings.Contains(res.err, "changed without a write")
+		if res.code != exit || saysEqual != (exit == ExitDone) || saysChanged == saysEqual {
 			t.Errorf("%s: want exit %d, got %+v", args, exit, res)
 		}
+	}
+}
+
+// Damage that a scrub has healed is a success only for a repair.
+func TestVerifyOfHealedDamage(t *testing.T) {
+	t.Parallel()
+	equal := schema.VerifyVerdict{Outcome: schema.CopyEqual}
+	healed := schema.VerifyVerdict{Outcome: schema.CopyRepaired, Repaired: 4096}
+	r := verifyRig(t, map[string]schema.VerifyVerdict{"hosta": equal, "hostb": healed, "hostc": equal})
+	if res := r.run("verify", "r0"); res.code != ExitDifferent || !strings.Contains(res.err, "healed on hostb") {
+		t.Errorf("a plain scrub gives %+v", res)
+	}
+	if res := r.run("verify", "r0", "--repair"); res.code != ExitDone || !strings.Contains(res.out, "hostb: equal after the repair") {
+		t.Errorf("a repair gives %+v", res)
+	}
+}
+
+// A scheduled scrub can have read the disks days ago, so the command replaces it.
+func TestVerifyReplacesScheduledScrub(t *testing.T) {
+	t.Parallel()
+	r := verifyRig(t, nil)
+	must(t, r.tree().Set(schema.Verify.Of("r0").To(schema.VerifyOrder{Token: 1, Mode: schema.VerifyScheduled})))
+	if res := r.run("verify", "r0", "--no-wait"); res.code != ExitDone || r.verifyOrder().Mode != schema.VerifyCompare {
+		t.Errorf("the request is %v after %+v", r.verifyOrder(), res)
 	}
 }
 

@@ -43,6 +43,8 @@ func (d *Disk) TrackChecksums(cfg blocksums.Config, owner emptymap.Owner, size i
 	}
 	described := blocksums.Disk{Identity: func() string { return d.Identity(owner) }, At: at, Size: size}
 	switch {
+	case cfg.Off:
+		described.Distrust = errors.New("checksums are off")
 	case owner.Replaced:
 		described.Distrust = errors.New("a disk with other content was accepted")
 	case owner.Unlogged:
@@ -52,8 +54,10 @@ func (d *Disk) TrackChecksums(cfg blocksums.Config, owner emptymap.Owner, size i
 	c.size.Store(size)
 	c.zoneEnd = logfile.Position{Log: at.Log, Offset: dirtyEnd}
 	c.awaitsZone.Store(dirtyEnd > at.Offset)
-	if err := c.table.Start(); err != nil {
-		log.Warn("the disk has no checksums for now", logkey.Err, err)
+	if !cfg.Off {
+		if err := c.table.Start(); err != nil {
+			log.Warn("the disk has no checksums for now", logkey.Err, err)
+		}
 	}
 	_ = c.forgetDurably(d.BadBlocks().Missing) // the error comes again when one of these blocks is written
 	d.sums.Store(c)
@@ -89,6 +93,14 @@ func (d *Disk) KeepsChecksums() bool {
 func (d *Disk) CoveredBytes() int64 {
 	if c := d.sums.Load(); c != nil {
 		return c.table.Covered()
+	}
+	return 0
+}
+
+// ChecksumBytes returns how much space the files of the checksums take. It does not block.
+func (d *Disk) ChecksumBytes() int64 {
+	if c := d.sums.Load(); c != nil {
+		return c.table.Bytes()
 	}
 	return 0
 }

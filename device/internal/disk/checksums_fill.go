@@ -157,3 +157,21 @@ func (c *checksums) fillRange(r extent.Range) error {
 	}
 	return nil
 }
+
+// AssumeContent stores the checksums of whole blocks that should have the content p, whatever the disk has. It does
+// nothing unless isCurrent returns true while the blocks are locked.
+func (d *Disk) AssumeContent(p []byte, off int64, isCurrent func() bool) error {
+	c, span := d.sums.Load(), extent.Range{Off: off, Len: int64(len(p))}
+	if !c.covers(span) {
+		return nil
+	}
+	return c.locked(span, func() error {
+		if whole, _ := c.divide(span); isCurrent() && whole.Off == off {
+			c.table.StoreContent(p[:whole.Len], off)
+		}
+		return nil
+	})
+}
+
+// SyncChecksums makes the results of AssumeContent durable.
+func (d *Disk) SyncChecksums() error { return d.sums.Load().sync() }

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/format/volume"
 	"mars/internal/storage/emptymap"
 	"mars/internal/storage/extent"
 	"mars/logfile"
@@ -161,16 +160,6 @@ func digestOf(parts ...string) (d emptymap.Digest) {
 // OfflineFingerprints flushes the disks, and returns what reveals a later write to any of them.
 func (d *Disk) OfflineFingerprints() (emptymap.OfflineFingerprint, error) {
 	return offlineFingerprintOf(d, func(*backing) bool { return true })
-}
-
-// Heads returns the ranges of a device whose content OfflineFingerprints covers.
-func Heads(l volume.Layout) (heads extent.Ranges) {
-	for p := range l.Pieces(0, l.Size()) {
-		if !p.Hole && p.Off < headBytes {
-			heads.Add(extent.Range{Off: p.Addr, Len: min(p.Len, headBytes-p.Off)})
-		}
-	}
-	return heads
 }
 
 // offlineFingerprintOf flushes the disks, and describes some of them.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/editsign"
 )
 
 // Steps of the timestamps of files. Two writes within one step can leave the same times.
@@ -19,13 +19,13 @@ const (
 func (d *backing) isImage() bool { return d.fd >= 0 && !d.block }
 
 // ImageTimes returns the times of the disks that are image files, in the order of their volumes.
-func (d *Disk) ImageTimes() ([]scrubsums.ImageTimes, error) {
+func (d *Disk) ImageTimes() ([]editsign.ImageTimes, error) {
 	return timesOfImages(d, (*backing).timesBlocking)
 }
 
 // FinalImageTimes returns the times of image files that marsd no longer writes. The times are durable, and each later
 // write changes them.
-func (d *Disk) FinalImageTimes() ([]scrubsums.ImageTimes, error) {
+func (d *Disk) FinalImageTimes() ([]editsign.ImageTimes, error) {
 	images, err := timesOfImages(d, (*backing).durableTimesBlocking)
 	var pause time.Duration
 	for _, image := range images {
@@ -45,9 +45,9 @@ func restOfTimeStep(changed, now time.Time) time.Duration {
 	return min(step, changed.Add(step).Sub(now))
 }
 
-func timesOfImages(d *Disk, read func(*backing) (scrubsums.ImageTimes, error)) (images []scrubsums.ImageTimes, err error) {
+func timesOfImages(d *Disk, read func(*backing) (editsign.ImageTimes, error)) (images []editsign.ImageTimes, err error) {
 	err = eachImage(d, func(b *backing) error {
-		times, err := watch(&b.writing, func() (scrubsums.ImageTimes, error) { return read(b) })
+		times, err := watch(&b.writing, func() (editsign.ImageTimes, error) { return read(b) })
 		images = append(images, times)
 		return err
 	})
@@ -72,19 +72,19 @@ func eachImage(d *Disk, f func(*backing) error) error {
 	return nil
 }
 
-func (d *backing) timesBlocking() (scrubsums.ImageTimes, error) {
+func (d *backing) timesBlocking() (editsign.ImageTimes, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(d.fd, &st); err != nil {
-		return scrubsums.ImageTimes{}, d.errorf("read the times of disk %s: %w", d.label, err)
+		return editsign.ImageTimes{}, d.errorf("read the times of disk %s: %w", d.label, err)
 	}
 	inode := fmt.Sprintf("%d %o %d %d %d", st.Ino, st.Mode, st.Uid, st.Gid, st.Nlink)
-	return scrubsums.ImageTimes{Modified: st.Mtim.Nano(), Changed: st.Ctim.Nano(), Inode: inode}, nil
+	return editsign.ImageTimes{Modified: st.Mtim.Nano(), Changed: st.Ctim.Nano(), Inode: inode}, nil
 }
 
 // durableTimesBlocking calls fsync first, because fdatasync leaves the times in memory.
-func (d *backing) durableTimesBlocking() (scrubsums.ImageTimes, error) {
+func (d *backing) durableTimesBlocking() (editsign.ImageTimes, error) {
 	if err := d.flushWith(func() error { return unix.Fsync(d.fd) }); err != nil {
-		return scrubsums.ImageTimes{}, err
+		return editsign.ImageTimes{}, err
 	}
 	return d.timesBlocking()
 }

@@ -9,11 +9,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"mars/internal/storage/scrubsums"
+	"mars/internal/storage/editsign"
 )
 
 // sealedImage returns a closed image file with its final times.
-func sealedImage(t *testing.T) (path string, times []scrubsums.ImageTimes) {
+func sealedImage(t *testing.T) (path string, times []editsign.ImageTimes) {
 	path = filepath.Join(t.TempDir(), "image")
 	must(t, os.WriteFile(path, make([]byte, minSize), 0o600))
 	d := openDisk(t, path)
@@ -24,7 +24,7 @@ func sealedImage(t *testing.T) (path string, times []scrubsums.ImageTimes) {
 	return path, times
 }
 
-func timesOfClosed(t *testing.T, path string) []scrubsums.ImageTimes {
+func timesOfClosed(t *testing.T, path string) []editsign.ImageTimes {
 	d := openDisk(t, path)
 	defer d.Close()
 	times, err := d.ImageTimes()

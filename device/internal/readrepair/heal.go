@@ -165,3 +165,29 @@ func (r *Reader) checkPresent(p []byte, span extent.Range) error {
 	}
 	return nil
 }
+
+// FetchMatching replaces parts of p, which begins at off, by the content of members until isRight accepts p. It reports
+// whether that has happened. It succeeds only if one request covers all that is wrong. A nil Reader has no members.
+func (r *Reader) FetchMatching(ctx context.Context, p []byte, off int64, isRight func([]byte) bool) bool {
+	if r == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.gracePeriod())
+	defer cancel()
+	for part := range (extent.Ranges{{Off: off, Len: int64(len(p))}}).Pieces(blockquery.MaxRead) {
+		_, at, _ := r.cfg.Index.LookupWithBounds(part.Off, part.End())
+		err := r.ask(ctx, blockquery.Request{Range: part, Since: r.contentAt(at)}, func(a blockquery.Answer) error {
+			candidate := bytes.Clone(p)
+			copy(candidate[part.Off-off:], a.Data)
+			if !isRight(candidate) {
+				return errUnproven
+			}
+			copy(p, candidate)
+			return nil
+		})
+		if err == nil {
+			return true
+		}
+	}
+	return false
+}

@@ -23,6 +23,7 @@ func (r *Reporter) NoteFault(err error) {
 // Repaired reports that a range of the disk has its right content again.
 func (r *Reporter) Repaired(off, length int64, pos logfile.Position) {
 	r.Counters.RepairedBytes.Add(length)
+	r.Counters.RepairedDiskBytes.Add(length)
 	r.Log.Warn("bad blocks were rewritten with data from a replica or the log", logkey.Because, "the disk could not read them",
 		"offset", off, "bytes", length)
 	r.Event(EventRepaired, pos, nil)
@@ -34,6 +35,7 @@ const manyHealings = 16
 // Healed reports that a block which has failed its checksum has its right content again.
 func (r *Reporter) Healed(off, length int64, pos logfile.Position) {
 	r.Counters.RepairedBytes.Add(length)
+	r.Counters.RepairedDiskBytes.Add(length)
 	r.Log.Warn("a block was healed with data from a replica", logkey.Because, "it did not match its checksum", "offset", off)
 	if healed := r.Counters.HealedBlocks.Add(1); healed >= manyHealings {
 		r.NoteFault(fmt.Errorf("%d blocks did not match their checksums, and were healed", healed))

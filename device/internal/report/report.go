@@ -80,6 +80,7 @@ type Counters struct {
 	SyncSame, SyncDifferent, SyncRepeated              atomic.Int64
 	WriterWaits, WriterWaited                          atomic.Int64
 	DirectBytes, ReplicaReads, RepairedBytes           atomic.Int64
+	RepairedDiskBytes                                  atomic.Int64
 	HealedBlocks, CorrectedChecksums                   atomic.Int64
 }
 

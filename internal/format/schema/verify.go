@@ -28,16 +28,21 @@ const (
 	VerifyRepair  VerifyMode = "repair" // compare, then repair the sectors whose right content is known
 	VerifyForce   VerifyMode = "force"  // as VerifyRepair, but the content of the host of the request always wins
 	VerifyStop    VerifyMode = "stop"   // stop the scrub that runs
+	// VerifyScheduled is the VerifyRepair that marsd requests by itself. It leaves each doubtful case to the administrator.
+	VerifyScheduled VerifyMode = "scheduled"
 )
 
 // Repairs reports whether the mode allows writes.
-func (m VerifyMode) Repairs() bool { return m == VerifyRepair || m == VerifyForce }
+func (m VerifyMode) Repairs() bool { return m.FollowsEvidence() || m == VerifyForce }
+
+// FollowsEvidence reports whether the mode is a repair that prefers no member.
+func (m VerifyMode) FollowsEvidence() bool { return m == VerifyRepair || m == VerifyScheduled }
 
 // VerifyOrder asks the primary for a scrub.
 type VerifyOrder struct {
 	Token VerifyToken
 	Mode  VerifyMode
-	Host  string // with VerifyForce: the member whose content wins, also after a handover; empty with VerifyRepair
+	Host  string // with VerifyForce: the member whose content wins, also after a handover; empty if it FollowsEvidence
 }
 
 func (o VerifyOrder) String() string { return joinFields(o.Token, o.Mode, o.Host) }
@@ -68,7 +73,7 @@ type VerifyRun struct {
 	At    logrecord.Position
 	Only  Spans // what the members read; empty: everything
 
-	Key VerifyToken // of the digests that members store as scrub checksums; 0: a version before 0.6 has begun the run
+	Key VerifyToken // selects the digests of version 0.7, if that has written the barrier; otherwise 0
 }
 
 func (r VerifyRun) String() string {
@@ -139,19 +144,47 @@ type VerifyScan struct {
 	Size, Unreadable int64 // bytes
 	Digest           string
 
+	// What the checksums have shown so far, unless the state is ScanFailed.
+	Checked bool  // each block that was read had a checksum
+	Healed  int64 // bytes that were corrupt or unreadable, and have been rewritten
+
 	// The cause, if the state is ScanFailed.
 	Reason VerifyReason
 	Detail string
 }
 
+// scanChecked is the text of VerifyScan.Checked.
+const scanChecked = "checked"
+
+// String gives the last two fields another meaning unless the scan has failed. Version 0.7 ignores them then.
 func (s VerifyScan) String() string {
-	return joinFields(s.Mark, s.State, s.Read, s.Total, s.Size, s.Unreadable, s.Digest, s.Reason, shortLine(s.Detail))
+	common := joinFields(s.Mark, s.State, s.Read, s.Total, s.Size, s.Unreadable, s.Digest)
+	if s.State == ScanFailed {
+		return joinFields(common, s.Reason, shortLine(s.Detail))
+	}
+	var checked, healed string
+	if s.Checked {
+		checked = scanChecked
+	}
+	if s.Healed > 0 {
+		healed = strconv.FormatInt(s.Healed, 10)
+	}
+	return joinFields(common, checked, healed)
 }
 
 func parseVerifyScan(v string) (VerifyScan, error) {
 	f := fields{rest: v}
-	return whole(VerifyScan{f.token(), ScanState(f.word()), f.number(), f.number(), f.number(), f.number(), f.word(),
-		VerifyReason(f.word()), f.tail()}, &f)
+	s := VerifyScan{Mark: f.token(), State: ScanState(f.word()), Read: f.number(), Total: f.number(),
+		Size: f.number(), Unreadable: f.number(), Digest: f.word()}
+	if s.State == ScanFailed {
+		s.Reason, s.Detail = VerifyReason(f.word()), f.tail()
+		return whole(s, &f)
+	}
+	s.Checked = f.word() == scanChecked
+	if healed := f.word(); healed != "" {
+		s.Healed = f.parseNumber(healed)
+	}
+	return whole(s, &f)
 }
 
 // VerifyOutcome is what one scrub has shown about a copy.
@@ -159,8 +192,8 @@ type VerifyOutcome string
 
 // The outcomes.
 const (
-	CopyEqual     VerifyOutcome = "equal"     // it agrees with the majority everywhere
-	CopyRepaired  VerifyOutcome = "repaired"  // it differed, and is equal now
+	CopyEqual     VerifyOutcome = "equal"     // it agrees with the majority everywhere, or the only copy matches its checksums
+	CopyRepaired  VerifyOutcome = "repaired"  // it differed or was damaged, and is equal now
 	CopyDifferent VerifyOutcome = "different" // it differs, or cannot be read
 	CopyUnproven  VerifyOutcome = "unproven"  // it was read, but no intact copy was there to compare it with
 	CopySkipped   VerifyOutcome = "skipped"   // the member did not take part
@@ -173,7 +206,7 @@ type DefectKind string
 const (
 	DefectUnreadable  DefectKind = "unreadable"  // the disk cannot read a part
 	DefectOdd         DefectKind = "odd"         // it differs from the majority
-	DefectChanged     DefectKind = "changed"     // no majority is against it, but it contradicts the scrub checksums
+	DefectChanged     DefectKind = "changed"     // it contradicts the scrub checksums; only up to version 0.7
 	DefectOutnumbered DefectKind = "outnumbered" // it differs from a majority that needs the vote of an unverified copy
 	DefectTie         DefectKind = "tie"         // it differs from another copy, and there is no majority
 )

@@ -168,7 +168,7 @@ func (a *Archive) Doubt(ctx context.Context) (text string) {
 	}
 	for _, p := range newest(ends) {
 		facts, _ := p.Chain.Facts(ctx) // Check reports the error
-		text = cmp.Or(p.doubt(facts), p.imageHeader(ctx).doubt())
+		text = p.doubt(facts)
 		if text == "" {
 			break
 		}

@@ -41,9 +41,6 @@ type Header struct {
 	Outline    []byte           `json:"outline,omitempty"`     // of an image with a parent, and of its parts
 	Lost       extent.Ranges    `json:"lost,omitempty"`        // of an image: the blocks that no member could read
 
-	// HasWrongBlocks: the state of an image has chunks that contradict their scrub checksums.
-	HasWrongBlocks bool `json:"wrong,omitempty"`
-
 	// SameLayoutSince is the ID of the oldest backup in this chain from which on all backups up to this one have the
 	// same layout, block sizes and bad blocks.
 	SameLayoutSince string `json:"alike,omitempty"`

@@ -107,7 +107,7 @@ func (s *search) adopt(ctx context.Context, p *Place) *Place {
 		s.warn("the branch %s is not intact at this position, so %s is read instead", s.found[0].Chain.Name, p.Chain.Name)
 	}
 	facts, _ := p.Chain.Facts(ctx) // warnings reports the error
-	s.doubt = cmp.Or(s.doubt, p.doubt(facts), p.imageHeader(ctx).doubt())
+	s.doubt = cmp.Or(s.doubt, p.doubt(facts))
 	for _, text := range p.warnings(ctx, s.Time) {
 		s.warn("%s", text)
 	}
@@ -186,14 +186,6 @@ func (p *Place) doubt(facts Facts) string {
 			p.Chain.Host, facts.WrongBefore)
 	case p.state.entry().State <= facts.Outdated:
 		return fmt.Sprintf("a scrub has found that the disk of %s has changed outside of the log, so this recovery point can lack that change", p.Chain.Host)
-	}
-	return ""
-}
-
-// doubt tells why the content of an image is not trustworthy; "" if nothing is known against it.
-func (h *Header) doubt() string {
-	if h.HasWrongBlocks {
-		return "this recovery point can have wrong blocks: its image has chunks that had changed on the disk without a write"
 	}
 	return ""
 }

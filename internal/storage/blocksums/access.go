@@ -155,6 +155,17 @@ func (t *Table) Covered() int64 {
 	return min(covered, size)
 }
 
+// Bytes returns how much space the pages take in their file. It does not block.
+func (t *Table) Bytes() int64 {
+	f := t.files.Load()
+	if f == nil {
+		return 0
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.directory.stored * pageSize
+}
+
 // NextGap returns the first part of the device from off on that can lack checksums. That is at most the reach of one
 // page. It returns false if there is none, or the Table is not active.
 func (t *Table) NextGap(off int64) (gap extent.Range, found bool) {

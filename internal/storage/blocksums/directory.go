@@ -43,6 +43,7 @@ type directory struct {
 	states  []byte         // the payloads of the sectors
 	changed map[int64]bool // indexes of the sectors that the file lacks
 	covered int64          // number of pages whose state isCovered
+	stored  int64          // number of pages that are in the file of pages
 }
 
 func (d *directory) state(page int64) pageState {
@@ -66,11 +67,17 @@ func (d *directory) setState(page int64, now pageState) {
 		d.changed = make(map[int64]bool)
 	}
 	d.changed[sector] = true
-	if was.isCovered() {
-		d.covered--
+	d.count(was, -1)
+	d.count(now, 1)
+}
+
+// count adds a number of pages with a state to the totals.
+func (d *directory) count(state pageState, pages int64) {
+	if state.isCovered() {
+		d.covered += pages
 	}
-	if now.isCovered() {
-		d.covered++
+	if state.uniformPage() == nil {
+		d.stored += pages
 	}
 }
 
@@ -110,9 +117,7 @@ func decodeDirectory(stored []byte, s seal) (d directory) {
 		number++
 	}
 	for page := range d.pages() {
-		if d.state(page).isCovered() {
-			d.covered++
-		}
+		d.count(d.state(page), 1)
 	}
 	return d
 }

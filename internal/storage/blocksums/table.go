@@ -19,6 +19,7 @@ import (
 type Config struct {
 	FS    vfs.FS
 	Cache *Cache
+	Off   bool // the user of the Table begins without checksums
 
 	// The paths of the files, which share a directory.
 	IndexPath    string
@@ -230,7 +231,7 @@ func (t *Table) drop(why error) error {
 		t.hasRemain = true
 	}
 	if t.hasRemain {
-		t.log.Warn("the checksums of the disk are discarded, and have to be computed again", logkey.Because, why.Error())
+		t.log.Warn("the checksums of the disk are discarded", logkey.Because, why.Error())
 	}
 	return t.removeRemain()
 }

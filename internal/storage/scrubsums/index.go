@@ -21,20 +21,15 @@ type index struct {
 // place tells which chunks a frame has, and its offset in the file.
 type place struct{ first, end, offset int64 }
 
-// openTable returns a nil Reader if the table is missing or damaged. The caller calls done in each case.
-func openTable(fsys vfs.FS, path string) (r *Reader, done func()) {
-	file, err := fsys.OpenFile(path, os.O_RDONLY, 0)
-	if err != nil {
-		return nil, func() {}
-	}
-	return readerOf(file), func() { file.Close() }
-}
-
 // readIndex reads a whole table. A missing one has no chunks.
 func readIndex(fsys vfs.FS, path string) *index {
 	x := &index{header: header{grid: gridOf(0)}, fs: fsys, path: path}
-	r, done := openTable(fsys, path)
-	defer done()
+	file, err := fsys.OpenFile(path, os.O_RDONLY, 0)
+	if err != nil {
+		return x
+	}
+	defer file.Close()
+	r := newReader(io.NewSectionReader(file, 0, maxSize))
 	if r == nil {
 		return x
 	}

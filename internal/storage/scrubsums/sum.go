@@ -34,7 +34,7 @@ type Sum uint64
 // Unknown stands for a missing Sum.
 const Unknown Sum = 1
 
-// Key selects the hash function of a resource. It stays from one scrub to the next.
+// Key selects the hash function of a resource.
 type Key int64
 
 // Hasher computes the sums of a Key. It is safe for concurrent use.
@@ -72,9 +72,6 @@ func (x Hasher) blockSum(block []byte, addr int64) Sum {
 	return h ^ h>>31
 }
 
-// contradicts reports whether both sums are known and differ.
-func (s Sum) contradicts(other Sum) bool { return s != Unknown && other != Unknown && s != other }
-
 // grid divides a device into chunks. Both fields are bytes.
 type grid struct{ size, chunk int64 }
 
@@ -106,10 +103,4 @@ func (g grid) touched(r extent.Range) iter.Seq[int64] {
 			}
 		}
 	}
-}
-
-// isWhole reports whether a range consists of whole chunks.
-func (g grid) isWhole(r extent.Range) bool {
-	endsAtBorder := r.End() == g.size || r.End()%g.chunk == 0
-	return r.Off%g.chunk == 0 && endsAtBorder && r.End() <= g.size
 }

@@ -6,8 +6,6 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"io"
-
-	"mars/internal/storage/extent"
 )
 
 // A table is a file with a Sum for each chunk of a device at a barrier. It has a header and frames.
@@ -74,16 +72,6 @@ type frame struct {
 
 func (f frame) at(i int64) Sum { return f.sums[min(i-f.first, int64(len(f.sums)-1))] }
 
-func (f frame) encode(h header) []byte {
-	b := make([]byte, 0, frameBytes(len(f.sums)))
-	b = le.AppendUint64(b, uint64(f.end-f.first))
-	b = le.AppendUint32(b, uint32(len(f.sums)))
-	for _, sum := range f.sums {
-		b = le.AppendUint64(b, uint64(sum))
-	}
-	return appendChecksum(b, h.seed(f.first))
-}
-
 func frameBytes(sums int) int64 { return int64(frameHeaderSize + sums*sumSize + crcSize) }
 
 // readFrame reads the frame that begins with a chunk. It returns false if that is missing or damaged.
@@ -110,57 +98,30 @@ func (h header) readFrame(r io.Reader, first int64) (frame, bool) {
 	return f, le.Uint32(b[body:]) == crc32.Update(h.seed(first), castagnoli, b[:body])
 }
 
-// Reader reads a table from its start to its end. After damage or an error all further sums are Unknown, as are those of
-// the nil Reader.
-type Reader struct {
+// reader reads the frames of a table in order.
+type reader struct {
 	header
 	in      *bufio.Reader
 	current frame
 	read    int64 // bytes of the header and of the intact frames so far
-	ended   bool
 }
 
-// NewReader returns nil unless in begins with the header of a table.
-func NewReader(in io.Reader) *Reader {
+// newReader returns nil unless in begins with the header of a table.
+func newReader(in io.Reader) *reader {
 	buffered := bufio.NewReaderSize(in, 64<<10)
 	h, ok := readHeader(buffered)
 	if !ok {
 		return nil
 	}
-	return &Reader{header: h, in: buffered, read: headerSize}
+	return &reader{header: h, in: buffered, read: headerSize}
 }
 
-// next advances to the next frame, and reports whether there is one.
-func (r *Reader) next() bool {
-	if r.ended {
-		return false
-	}
+// next advances to the next frame, and reports whether there is an intact one.
+func (r *reader) next() bool {
 	f, ok := r.readFrame(r.in, r.current.end)
-	if !ok {
-		r.ended = true
-		return false
+	if ok {
+		r.current = f
+		r.read += frameBytes(len(f.sums))
 	}
-	r.current = f
-	r.read += frameBytes(len(f.sums))
-	return true
-}
-
-// Of returns the sum of a range of whole chunks. The ranges of successive calls must ascend.
-func (r *Reader) Of(chunks extent.Range) (total Sum) {
-	if r == nil || !r.isWhole(chunks) {
-		return Unknown
-	}
-	for i := range r.touched(chunks) {
-		for i >= r.current.end {
-			if !r.next() {
-				return Unknown
-			}
-		}
-		sum := r.current.at(i)
-		if sum == Unknown {
-			return Unknown
-		}
-		total += sum
-	}
-	return total
+	return ok
 }

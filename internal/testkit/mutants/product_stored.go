@@ -31,7 +31,7 @@ var StoredData = []Mutant{
 	// An upgrade begins a new era, which voids the checksums of scrubs and snapshots.
 	{Name: "upgrade-begins-era", In: "buildtag.Announce", Old: "if hasLevel(t, node)", New: "OLD && false"},
 	// Scrub checksums count after a run of a release that does not maintain them.
-	{Name: "scrub-era-ignored", In: "scrubsums.Store.findGap", Old: "case stored.Era != l.cfg.Era", New: "OLD && false"},
+	{Name: "scrub-era-ignored", In: "editsign.Store.Attach", Old: "stored.Era == s.cfg.Era", New: "(OLD || true)"},
 	// The checksums of a snapshot count after a run of a release that does not maintain them.
 	{Name: "snapshot-era-ignored",
 		In: "snapshot.sumFile.open", Old: "!bytes.Equal(stored, f.header())",
@@ -52,7 +52,7 @@ var StoredData = []Mutant{
 	{Name: "member-needs-id", In: "membership.Ended", Old: "(known && now.ID != held.ID)", New: "OLD || !known"},
 	// A record of scrub checksums without the times of its images counts as an edit.
 	{Name: "record-needs-images",
-		In: "scrubsums.Store.imagesEdited", Old: "file, err := l.cfg.FS.Lstat(l.cfg.Record)", New: "return true; OLD"},
+		In: "editsign.Store.imagesEdited", Old: "file, err := s.cfg.FS.Lstat(s.cfg.Record)", New: "return true; OLD"},
 	// The units from before version 0.3 are not allowed.
 	{Name: "present-units-refused",
 		In: "services.TriggerWriter.AllowPresentUnits", Old: "ok && schema.Disk.Of(r, node).Exists(s)", New: "OLD && false"},

@@ -23,16 +23,10 @@ func (n *testNode) editImage() {
 
 // A sync copies an offline edit of the primary's image, and a repair keeps it.
 func TestEditedImageWins(t *testing.T) {
-	t.Run("after a stop", func(t *testing.T) { editedImageWins(t, (*testNode).stop) })
-	t.Run("after a crash", func(t *testing.T) { editedImageWins(t, (*testNode).kill) })
-}
-
-func editedImageWins(t *testing.T, stop func(*testNode)) {
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
-		v.agree("a equal, b equal")
-		stop(a)
+		a.stop()
 		a.editImage()
 		a.start()
 		a.awaitEdit("a", verifystate.EditFound)
@@ -45,13 +39,13 @@ func editedImageWins(t *testing.T, stop func(*testNode)) {
 	})
 }
 
-// The digests of the primary prove an edit of a secondary. Its disk stays closed, also after a restart, until a resync
+// A majority proves an edit of a secondary. Its disk stays closed, also after a restart, until a resync
 // overwrites it.
 func TestEditedSecondaryLoses(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b", "c")
 		a, b := v.nodes[0], v.nodes[1]
-		v.agree("a equal, b equal")
+		a.verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		b.whileDetached(b.editImage)
 		isClosed := func() bool {
 			return schema.DiskDiffers.Of("r0", "b").Get(b.node.tree).Differ > 0 && !schema.IsAttached.Of("r0", "b").Get(b.node.tree)
@@ -59,21 +53,21 @@ func TestEditedSecondaryLoses(t *testing.T) {
 		b.await("has closed its disk", isClosed)
 		b.stop()
 		b.start()
-		a.verify(schema.VerifyRepair, "a unproven alone, b skipped changed detached")
+		a.verify(schema.VerifyRepair, "a equal, b skipped odd detached, c equal")
 		if !isClosed() || b.byteAt(oldData) == 'A' {
 			t.Error("the edited disk was opened or repaired")
 		}
 		v.syncAgain(b)
-		a.verify(schema.VerifyCompare, "a equal, b equal")
+		a.verify(schema.VerifyCompare, "a equal, b equal, c equal")
 		v.wantByte(oldData, 'A')
 	})
 }
 
-// Two copies without scrub checksums cannot prove an edit, because the other one can be wrong. Both stay open and
+// Two copies without checksums cannot prove an edit, because the other one can be wrong. Both stay open and
 // unchanged.
 func TestUnprovenEditClosesNoDisk(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		v.writeBlock(oldData, 'A') // so the log could decide
 		b.whileDetached(b.editImage)
@@ -98,7 +92,7 @@ func (n *testNode) awaitEdit(member string, want verifystate.Edit) {
 // undoes the edit of the primary.
 func TestEditIsCompared(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b", "c")
+		v := newVoting(t, nil, "a", "b", "c")
 		a := v.nodes[0]
 		v.writeBlock(mib, 'X')
 		a.stop()
@@ -118,89 +112,31 @@ func TestEditIsCompared(t *testing.T) {
 	})
 }
 
-// A backup program that resets the times of an image, touch, and a crash close no disk. The comparison waits for a
+// Neither touch nor a backup program that resets the times of an image closes a disk. The comparison waits for a
 // member that is down, and ends the suspicion.
 func TestUneditedDiskStaysOpen(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
+		v := newVoting(t, nil, "a", "b")
 		a, b := v.nodes[0], v.nodes[1]
 		v.writeBlock(mib, 'X')
-		for _, stop := range []func(*testNode){(*testNode).stop, (*testNode).kill} {
-			for _, n := range v.nodes {
-				stop(n)
-				info, err := os.Stat(n.disk)
-				if err == nil {
-					err = os.Chtimes(n.disk, info.ModTime(), info.ModTime().Add(time.Second))
-				}
-				if err != nil {
-					t.Fatal(err)
-				}
+		for _, n := range v.nodes {
+			n.stop()
+			info, err := os.Stat(n.disk)
+			if err == nil {
+				err = os.Chtimes(n.disk, info.ModTime(), info.ModTime().Add(time.Second))
 			}
-			for _, n := range v.nodes {
-				n.start()
-				n.await("suspects an edit", func() bool { return schema.EditSign.Of("r0", n.name).Exists(n.node.tree) })
-			}
-			for _, n := range v.nodes {
-				n.await("has withdrawn its sign", func() bool { return !schema.EditSign.Of("r0", n.name).Exists(n.node.tree) })
-			}
-			v.agree("a equal, b equal")
-			v.writeBlock(mib, 'Y')
-			b.await("is settled", func() bool { return settled(a, b, "r0") })
-		}
-	})
-}
-
-// A change of the mode of the closed image, a hard link and an exact copy leave the protection against bit rot.
-func TestUneditedImageKeepsDigests(t *testing.T) {
-	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
-		a := v.nodes[0]
-		v.agree("a equal, b equal")
-		for _, handle := range []func(image string) error{
-			func(image string) error { return os.Chmod(image, 0o640) },
-			func(image string) error { return os.Link(image, image+".link") },
-			replaceByCopy,
-		} {
-			a.stop()
-			if err := handle(a.disk); err != nil {
+			if err != nil {
 				t.Fatal(err)
 			}
-			a.start()
-			v.writeBlock(mib, 'X')
 		}
-		a.flip(oldData)
-		a.verify(schema.VerifyRepair, "a repaired, b equal")
-		v.wantByte(oldData, 'A')
-	})
-}
-
-// The writes of marsd before a crash or a reload are no edit, and neither is its probe of the image after a start.
-func TestRestartsKeepDigests(t *testing.T) {
-	fakeTime(t, func(t *testing.T) {
-		v := newVerified(t, nil, "a", "b")
-		a := v.nodes[0]
-		v.agree("a equal, b equal")
-		v.writeBlock(mib, 'X')
-		for range 3 {
-			a.kill()
-			a.start()
-			a.device("r0").Close()
+		for _, n := range v.nodes {
+			n.start()
+			n.await("suspects an edit", func() bool { return schema.EditSign.Of("r0", n.name).Exists(n.node.tree) })
 		}
-		a.reloadMarsd()
+		for _, n := range v.nodes {
+			n.await("has withdrawn its sign", func() bool { return !schema.EditSign.Of("r0", n.name).Exists(n.node.tree) })
+		}
 		v.writeBlock(mib, 'Y')
-		a.flip(oldData)
-		a.verify(schema.VerifyRepair, "a repaired, b equal")
-		v.wantByte(oldData, 'A')
+		b.await("is settled", func() bool { return settled(a, b, "r0") })
 	})
-}
-
-// replaceByCopy gives a file another inode, as cp -p and mv do.
-func replaceByCopy(path string) error {
-	info, statErr := os.Stat(path)
-	content, readErr := os.ReadFile(path)
-	if err := errors.Join(statErr, readErr); err != nil {
-		return err
-	}
-	copied := path + ".copy"
-	return errors.Join(os.WriteFile(copied, content, info.Mode()), os.Chtimes(copied, info.ModTime(), info.ModTime()), os.Rename(copied, path))
 }

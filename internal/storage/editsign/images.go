@@ -1,4 +1,4 @@
-package scrubsums
+package editsign
 
 import (
 	"slices"
@@ -21,7 +21,7 @@ func (now ImageTimes) showsWriteSince(was ImageTimes) bool {
 
 // imageFingerprint has the times of the image files after the last write of marsd. The zero value reveals nothing.
 type imageFingerprint struct {
-	Times  []ImageTimes `json:"times,omitempty"`  // missing while writeback runs
+	Times  []ImageTimes `json:"times,omitempty"`
 	Closed bool         `json:"closed,omitempty"` // the disk was closed, and the times are durable
 }
 
@@ -42,37 +42,16 @@ func modifiedAfter(images []ImageTimes, t time.Time) bool {
 	return slices.ContainsFunc(images, func(image ImageTimes) bool { return image.Modified > t.UnixNano() })
 }
 
-// imagesEdited reports whether another program may have written to an image file since the record was stored. mu is held.
-func (l *Store) imagesEdited() bool {
-	images, err := l.disk.Images()
+// imagesEdited reports whether another program may have written to an image file since a record was stored.
+func (s *Store) imagesEdited(disk Disk, stored record) bool {
+	images, err := disk.Images()
 	if err != nil {
 		return true
 	}
-	if fingerprint := l.record.Images; fingerprint != nil {
-		return fingerprint.brokenBy(images)
+	if stored.Images != nil {
+		return stored.Images.brokenBy(images)
 	}
 	// Version 0.6 stores no times. It writes the record after it has closed the disk, but not at a reload.
-	file, err := l.cfg.FS.Lstat(l.cfg.Record)
-	return err != nil || (modifiedAfter(images, file.ModTime()) && modifiedAfter(images, l.cfg.LastWriteback))
-}
-
-// Idle is called when the dirty zone is empty, so that writeback calls Move before its next write. It stores the times of
-// the image files, which reveal an edit after a crash. That needs no fsync: without the times, no edit is assumed.
-func (l *Store) Idle() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.record.newest() == nil {
-		return
-	}
-	if images, err := l.disk.Images(); err == nil && len(images) > 0 {
-		l.record.Images = &imageFingerprint{Times: images}
-		l.store(l.record.appendWithoutSync)
-	}
-}
-
-// fingerprintImages notes the times of the image files of a disk that is not written any more. mu is held.
-func (l *Store) fingerprintImages() {
-	if images, err := l.disk.FinalImages(); err == nil {
-		l.record.Images = &imageFingerprint{Times: images, Closed: true}
-	}
+	file, err := s.cfg.FS.Lstat(s.cfg.Record)
+	return err != nil || (modifiedAfter(images, file.ModTime()) && modifiedAfter(images, s.cfg.LastWriteback))
 }
