@@ -11,7 +11,8 @@ defaults:                        # for the resources below, and for each later o
   # A failover begins when the primary has been unreachable for the timeout "after", which outlasts the stalls of a WAN.
   # max-loss is the RPO limit: a failover loses the writes of at most that time.
   auto-failover: {max-loss: 30s, after: 30s}
-  verify-interval: 7d            # a weekly scrub compares the copies
+  verify-interval: 7d            # scrub the copies each week; the default is 30d
+  # checksums: off               # only if all pools are on ZFS or btrfs
   retention: 24h                 # point-in-time recovery to any write of the last day
   archive: {target: offsite, keep: 30d}
 

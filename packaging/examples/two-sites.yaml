@@ -7,7 +7,7 @@ defaults:                        # for the resources below, and for each later o
   copies: 2
   spread: site                   # each copy at another site
   # auto-failover: {max-loss: 30s, after: 30s}   # with a witness
-  verify-interval: 7d            # a weekly scrub compares the copies
+  verify-interval: 7d            # scrub the copies each week; the default is 30d
   retention: 24h                 # point-in-time recovery to any write of the last day
   archive: {target: offsite, keep: 30d}
 
