@@ -30,6 +30,7 @@ func (x archived) compared(want schema.VerifyOutcome) {
 func TestArchiveIsVerified(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newArchived(t, schema.ArchiveRetention{Keep: time.Hour}, "a", "b")
+		turnChecksumsOff(x.nodes...)
 		backup := x
 		backup.target = t.TempDir()
 		order := job.ArchiveOrder{Action: job.ArchiveBackUp, Target: backup.target}

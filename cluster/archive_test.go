@@ -212,6 +212,7 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 		backup := x
 		backup.target = t.TempDir()
 		order := job.ArchiveOrder{Action: job.ArchiveBackUp, Target: backup.target}
+		turnChecksumsOff(x.nodes...)
 		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		x.writer.flip(5 << 20)
 		x.nodes[0].verify(schema.VerifyCompare, "a equal, b equal, c different odd")
@@ -234,6 +235,7 @@ func TestArchiveOfWrongCopy(t *testing.T) {
 func TestArchiveOfRepairedCopy(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		x := newArchived(t, schema.ArchiveRetention{Keep: time.Hour}, "a", "b")
+		turnChecksumsOff(x.nodes...)
 		wrong := x.store(1)
 		repaired := x.store(2)
 		x.writer.put(schema.Differed.Of("r0", "b").To(repaired))

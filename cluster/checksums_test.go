@@ -118,6 +118,7 @@ func TestUnnoticedEditIsReverted(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newChecked(t, nil, "a", "b")
 		a := v.nodes[0]
+		v.writeBlock(0, 'X')
 		a.stop()
 		a.editImage()
 		a.flip(oldData + mib)
@@ -131,6 +132,22 @@ func TestUnnoticedEditIsReverted(t *testing.T) {
 		if blocks := bytes.Count(kept, []byte(`"address"`)); err != nil || blocks != 2 {
 			t.Errorf("%d replaced blocks are kept: %v", blocks, err)
 		}
+	})
+}
+
+// With checksums off before the disk is opened again, such an edit stays.
+func TestEditStaysWithoutChecksums(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newChecked(t, nil, "a", "b")
+		a := v.nodes[0]
+		v.writeBlock(0, 'X')
+		a.whileDetached(func() {
+			a.editImage()
+			a.put(schema.Checksums.Of("r0").To(false))
+		})
+		a.awaitEdit("a", verifystate.EditFound)
+		a.verify(schema.VerifyForce, "a repaired, b repaired")
+		v.wantByte(oldData, 'A'^1)
 	})
 }
 

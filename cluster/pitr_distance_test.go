@@ -129,7 +129,7 @@ const scatteredFlips = 64
 
 // beginFarRepair returns when a primary has begun to repair its own copy from distant members.
 func beginFarRepair(t *testing.T) (verified, *testNode, schema.VerifyToken) {
-	v := newVerified(t, nil, "a", "b", "c")
+	v := newVoting(t, nil, "a", "b", "c")
 	a := v.nodes[0]
 	for i := range int64(scatteredFlips) {
 		a.flip(i * size / scatteredFlips)

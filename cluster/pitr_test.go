@@ -261,6 +261,7 @@ func TestRewindAfterRepair(t *testing.T) {
 			b.awaitRecoveryWindow(a.logEnd())
 			return a.logEnd()
 		}
+		turnChecksumsOff(a, b, c)
 		a.verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		b.retain()
 		onlyOnB := writePointInTime()

@@ -139,6 +139,7 @@ func TestSiteCopyHasContentOfPrimary(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		s := newTwoSites(t)
 		s.join(s.b)
+		turnChecksumsOff(s.b)
 		s.b.pauseFetch()
 		s.write(4096)
 		disk, err := os.OpenFile(s.b.disk, os.O_WRONLY, 0)

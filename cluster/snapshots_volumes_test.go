@@ -132,6 +132,7 @@ func TestVerifyVolumes(t *testing.T) {
 	b.awaitComplete(a.layout())
 	wantBlock(t, b.dialSnapshot("s"), 0, 'A')
 
+	turnChecksumsOff(a, b)
 	damage := func() {
 		f, err := os.OpenFile(b.disk+".wal", os.O_WRONLY, 0)
 		if err == nil {

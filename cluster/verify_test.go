@@ -62,13 +62,18 @@ func newVerified(t *testing.T, prepare func(*testNode), names ...string) verifie
 func newVoting(t *testing.T, prepare func(*testNode), names ...string) verified {
 	t.Helper()
 	v := newVerified(t, prepare, names...)
-	v.nodes[0].put(schema.Checksums.Of("r0").To(false))
-	for _, n := range v.nodes {
+	turnChecksumsOff(v.nodes...)
+	return v
+}
+
+// turnChecksumsOff returns when the members have dropped their checksums.
+func turnChecksumsOff(members ...*testNode) {
+	members[0].put(schema.Checksums.Of("r0").To(false))
+	for _, n := range members {
 		n.await("has no checksums", func() bool {
 			return !schema.Checksums.Of("r0").Get(n.node.tree) && !n.node.workers.Get("r0").Engine().Checksums().Kept
 		})
 	}
-	return v
 }
 
 // slowly makes a scan take four seconds.

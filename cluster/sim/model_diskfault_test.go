@@ -187,7 +187,7 @@ func (m *model) readAsClient() {
 	case err == nil && m.difference(want, got) != "":
 		m.w.violation("read", "a client on %s does not read the present: %s", p.name, m.difference(want, got))
 	case err == nil && m.outvoted() && got.block(m.corruption.addr) != m.corruption.right:
-		m.w.violation("read", "a client on %s reads the block that verify has found wrong", p.name)
+		m.w.violation("read", "a client on %s reads a block that is known to be wrong", p.name)
 	case m.lacksData(p):
 	case err != nil || m.w.now()-begin > diskDeadline+2*time.Second:
 		m.w.violation("P26", "the log and a replica have the data, and a read on %s returns %v after %v", p.name, err, m.w.now()-begin)
@@ -196,9 +196,9 @@ func (m *model) readAsClient() {
 	}
 }
 
-// outvoted reports whether verify has found a majority against a corrupted block.
+// outvoted reports whether a checksum is against a corrupted block, or a majority that verify has found.
 func (m *model) outvoted() bool {
-	return m.corruption != nil && m.corruption.unseenOn == nil && len(m.rightCopies()) >= 2
+	return m.corruption != nil && (m.corruption.isUnseen || len(m.rightCopies()) >= 2)
 }
 
 // anyDiskFailure reports whether a disk counts as failed. That outlasts its fault until writeback tries again.

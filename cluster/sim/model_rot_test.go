@@ -17,43 +17,44 @@ import (
 	"mars/internal/format/volume"
 )
 
-// This file checks P22 for blocks: while a disk has a corrupted block, no command destroys its last right copy.
+// This file checks P22 for blocks: while a disk has a corrupted block, no command destroys its last right copy. The step
+// "rot" turns the checksums off, so that only votes and the log find the block. The step "rot-unseen" leaves it to them.
 
 // corruption is a block that is wrong on some disks. No step writes before its repair.
 type corruption struct {
 	addr  int64
 	right string
-	// unseenOn is the member whose disk has changed, if no verify has run since, and all members remember the right digest.
-	unseenOn *node
+	on    *node // whose disk has changed
+	// isUnseen tells that no scrub has run since, and that the checksums protect the block.
+	isUnseen bool
 }
 
-// corrupt changes a block on the disk of a member of a healthy cluster, and lets verify find that.
+// corrupt changes a block on the disk of a member of a healthy cluster without checksums, and lets verify find that.
 func (m *model) corrupt(n *node, block int64) {
-	remembered := m.nextVerifyIsRemembered()
-	if !m.changeBlock(n, block) {
+	hasMajority := m.anyMemberSupplies() && len(m.members()) > 2
+	if !m.changeBlock(n, block, false) {
 		return
 	}
 	c := m.run(m.primary(), 0, "verify", string(res))
 	for _, other := range m.members() {
 		blamed := schema.Verified.Of(res, other.name).Get(m.primary().snapshot()).Defect.Kind != ""
-		if remembered && blamed && other != n {
+		if hasMajority && blamed && other != n {
 			m.w.violation("P31-vote", "the block at %d has changed on %s, and %q blames %s", m.corruption.addr, n.name, c, other.name)
 		}
 	}
 }
 
-// corruptUnseen is corrupt without the verify, so only the remembered digests protect the next copies.
+// corruptUnseen changes a block of a cluster with checksums, so only these protect the next readers.
 func (m *model) corruptUnseen(n *node, block int64) {
-	if !m.nextVerifyIsRemembered() || !m.changeBlock(n, block) {
+	if !m.anyMemberSupplies() || !m.changeBlock(n, block, true) {
 		m.w.violation("scenario", "no block can change on %s, because the cluster is not healthy and verified", n.name)
 		return
 	}
-	m.corruption.unseenOn = n
 	m.demanded["unseen rot"]++
 }
 
-// nextVerifyIsRemembered reports whether a verify would cover all writes, and any member could supply a block.
-func (m *model) nextVerifyIsRemembered() bool {
+// anyMemberSupplies reports whether a verify would cover all writes, and any member could supply a block.
+func (m *model) anyMemberSupplies() bool {
 	return m.running() == 0 && !slices.ContainsFunc(m.members(), func(n *node) bool {
 		return verifystate.Read(n.snapshot(), res).Active() || trust.IsBackup(n.snapshot(), n.name)
 	})
@@ -65,14 +66,15 @@ func (m *model) mayCorrupt() bool {
 }
 
 // changeBlock verifies a healthy cluster, and then changes a block on the disk of a member. It reports whether it has.
-func (m *model) changeBlock(n *node, block int64) bool {
+func (m *model) changeBlock(n *node, block int64, hasChecksums bool) bool {
 	if !m.mayCorrupt() || !n.isMember() ||
 		!m.await(5*time.Second, func() bool { return m.unhealthy() == "" }) ||
-		m.run(m.primary(), 0, "verify", string(res)).code != cli.ExitDone {
+		m.run(m.primary(), 0, "verify", string(res)).code != cli.ExitDone ||
+		!m.setChecksums(hasChecksums) {
 		return false
 	}
 	addr := block % (scenarioSize / blockSize) * blockSize
-	m.corruption = &corruption{addr: addr, right: m.heads[m.primary()].block(addr)}
+	m.corruption = &corruption{addr: addr, right: m.heads[m.primary()].block(addr), on: n, isUnseen: hasChecksums}
 	f, err := n.files().OpenFile(diskstate.VolumeDisk(n.snapshot(), res, n.name, volume.Volume{}).Path, os.O_RDWR, 0)
 	if err == nil {
 		_, err = f.WriteAt([]byte("rot"), addr+100)
@@ -83,6 +85,21 @@ func (m *model) changeBlock(n *node, block int64) bool {
 	}
 	m.rotten[addr], m.machines[n].corrupted, m.machines[n].mayLoseRecoveryWindow = true, true, true
 	return true
+}
+
+// setChecksums turns the checksums on or off, and reports whether all members have followed.
+func (m *model) setChecksums(on bool) bool {
+	if schema.Checksums.Of(res).Get(m.primary().snapshot()) != on {
+		m.run(m.primary(), 0, "set-checksums", string(res), map[bool]string{true: "on", false: "off"}[on])
+	}
+	lags := func(n *node) bool {
+		if on {
+			return !n.hasAllChecksums(res)
+		}
+		_, err := n.files().Lstat(root + "/" + schema.ChecksumIndexFile.Of(res, n.name).Path)
+		return err == nil
+	}
+	return m.await(5*time.Second, func() bool { return !slices.ContainsFunc(m.members(), lags) })
 }
 
 // rightCopies returns the members whose disks have the right content of the corrupted block.
@@ -105,7 +122,8 @@ func (m *model) checkRightCopy() {
 }
 
 // repair runs a repair, which must keep a right copy. If it cannot tell which one that is, the administrator names it.
-func (m *model) repair() {
+// With undo, the repair has to choose by a majority, and is undone.
+func (m *model) repair(undo bool) {
 	m.await(20*time.Second, func() bool { return m.corruption == nil || m.unhealthy() == "" })
 	m.checkRightCopy()
 	if m.corruption == nil || m.w.failed() {
@@ -113,10 +131,13 @@ func (m *model) repair() {
 	}
 	right := m.rightCopies()[0]
 	m.checkNotCopied()
-	unseenOn := m.corruption.unseenOn
-	stillUnseen := slices.Contains(m.members(), unseenOn) && !slices.Contains(m.rightCopies(), unseenOn)
 	c := m.run(m.primary(), 0, "verify", string(res), "--repair")
-	if stillUnseen {
+	mustDecide := undo || (m.corruption.isUnseen && m.unhealthy() == "")
+	if mustDecide && (c.code == cli.ExitDifferent || len(m.rightCopies()) < len(m.members())) {
+		m.w.violation("P31-vote", "%q has not chosen the right copy: %s", c, c.text)
+		return
+	}
+	if undo {
 		m.checkUndo(c, right)
 	}
 	repaired := func() bool { return len(m.rightCopies()) == len(m.members()) }
@@ -129,12 +150,15 @@ func (m *model) repair() {
 	}
 	m.checkRightCopy()
 	m.corruption = nil
+	if m.unhealthy() == "" {
+		m.setChecksums(true)
+	}
 }
 
-// checkNotCopied: no sync has copied a block that contradicts its remembered digest.
+// checkNotCopied: no sync has copied a block that fails its checksum.
 func (m *model) checkNotCopied() {
-	source := m.corruption.unseenOn
-	if source == nil || m.unhealthy() != "" {
+	source := m.corruption.on
+	if !m.corruption.isUnseen || m.unhealthy() != "" {
 		return
 	}
 	for _, n := range m.members() {
@@ -144,14 +168,10 @@ func (m *model) checkNotCopied() {
 	}
 }
 
-// checkUndo: the repair of an unseen corruption chooses the right copy, and prints a command that undoes it. The same
-// command with a right member brings the right block back.
+// checkUndo: a repair by a majority prints a command that undoes it. The same command with a right member brings the
+// right block back.
 func (m *model) checkUndo(repair *command, right *node) {
-	wrong := m.corruption.unseenOn
-	if repair.code != cli.ExitDone || len(m.rightCopies()) < len(m.members()) {
-		m.w.violation("P31-vote", "%q has not chosen the right copy: %s", repair, repair.text)
-		return
-	}
+	wrong := m.corruption.on
 	undo := regexp.MustCompile("verify r --from " + wrong.name + " --kept ([0-9]+)").FindStringSubmatch(repair.text)
 	if undo == nil {
 		m.w.violation("P31-undo", "%q cannot be undone: %s", repair, repair.text)

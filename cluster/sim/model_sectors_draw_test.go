@@ -33,8 +33,8 @@ var sectorMutants = map[string]struct{ scenario, rule string }{
 	"record-not-checked":      {"sector-beside-write-and-flipped-log", "P31-silent"},
 	"cut-before-hearing":      {"restart-loses-unpublished-end", "P31-blocks"},
 	"short-scan-counts":       {"restart-loses-unpublished-end", "P23"},
-	"digests-do-not-decide":   {"digest-of-two-copies", "P31-vote"},
-	"source-not-checked":      {"digest-checks-join", "P31-copied"},
+	"read-not-checked":        {"checksum-of-two-copies", "read"},
+	"source-not-checked":      {"checksum-guards-join", "P31-copied"},
 	"repair-without-undo":     {"undo-of-majority", "P31-undo"},
 }
 
@@ -59,7 +59,7 @@ func (d drawer) sectorSteps() string {
 	if d.obstacleToSectors() == "" {
 		draws = append(draws, d.wornSteps)
 	}
-	if d.mayCorrupt() && d.nextVerifyIsRemembered() {
+	if d.mayCorrupt() && d.anyMemberSupplies() {
 		draws = append(draws, d.rot, d.unseenRot, d.unseenRot)
 	}
 	return draws[d.rng.IntN(len(draws))]()

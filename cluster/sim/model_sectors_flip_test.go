@@ -3,12 +3,13 @@ package sim
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"mars/internal/storage/extent"
 )
 
-// This file has the faults of the step "sectors" in which a bit of a verified disk flips. Unlike the step "rot", they
+// This file has the faults of the step "sectors" in which a bit of a disk flips. Unlike the step "rot", they
 // excuse no wrong content in a new copy, a backup or the result of a rewind.
 
 // needsWholeCopies reports whether a fault relies on a remembered digest, which a chunk with a lost sector does not get.
@@ -16,12 +17,13 @@ func needsWholeCopies(fault string) bool { return strings.HasPrefix(fault, "flip
 
 // flipAndRepair flips a bit on a member. The operation must not spread it, and a repair has to choose a right copy.
 func (x *wornResource) flipAndRepair(n *node, block extent.Range, operate func()) {
-	x.must(x.leader, "verify")
 	x.awaitCopies()
+	lacks := func(n *node) bool { return !n.hasAllChecksums(x.name) }
+	if !x.await(settleTime, func() bool { return !slices.ContainsFunc(x.holders, lacks) }) {
+		x.w.violation("checksums", "the copies of %s do not get their checksums: %s", x.name, x.explain())
+	}
 	x.flipBit(n, x.diskOf(n), block.Off+100)
-	x.flipped = n
 	operate()
-	x.flipped = nil
 	for _, other := range x.holdersWithout(n) {
 		if !x.w.failed() && x.wrongOn(other) != nil {
 			x.w.violation("P31-copied", "%s has copied the bit of %s that has flipped on %s", other.name, x.name, n.name)

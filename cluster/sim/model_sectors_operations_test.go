@@ -89,12 +89,8 @@ func (x *wornResource) handOver(extent.Range) {
 
 func (x *wornResource) restartLeader(extent.Range) { x.interrupt("restart", x.leader) }
 
-// cutPower hits the newest member that has no flipped bit. After a crash, a change in the first bytes of a disk counts
-// as an edit, which no plain repair undoes.
-func (x *wornResource) cutPower(extent.Range) {
-	intact := x.holdersWithout(x.flipped)
-	x.interrupt("power-loss", intact[len(intact)-1])
-}
+// cutPower hits the newest member.
+func (x *wornResource) cutPower(extent.Range) { x.interrupt("power-loss", x.holders[len(x.holders)-1]) }
 
 // interrupt lets a machine fail and return.
 func (x *wornResource) interrupt(fault string, n *node) {

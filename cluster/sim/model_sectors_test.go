@@ -76,8 +76,6 @@ type wornResource struct {
 	holders     []*node         // the running members
 	pointInTime wornPointInTime // to which the next rewind goes
 	target      string          // from which the next restore comes
-
-	flipped *node // the member whose disk has a flipped bit during an operation; nil: none
 }
 
 // obstacleToSectors tells why the step "sectors" cannot be played now; "" if it can.
@@ -295,7 +293,12 @@ func (x *wornResource) checkDevice() {
 
 // checkVerify: a verify heals each copy, and finds them equal unless a range is lost.
 func (x *wornResource) checkVerify() {
-	if code, text := x.try(x.leader, "verify"); (code == cli.ExitDone) != (x.lost == nil) {
+	code, text := x.try(x.leader, "verify")
+	if code == cli.ExitDifferent && strings.Contains(text, "found and healed") {
+		x.awaitCopies()
+		code, text = x.try(x.leader, "verify")
+	}
+	if (code == cli.ExitDone) != (x.lost == nil) {
 		x.w.violation("P31-heals", "%s has lost %v, and verify ends with %d: %s", x.name, x.lost, code, text)
 	}
 	x.awaitCopies()

@@ -62,6 +62,7 @@ func init() { // the functions refer to the table
 
 		// drawer.departure draws this.
 		"set-auto-resync": {},
+		"set-checksums":   {}, // the step "rot" runs it
 
 		// drawer.renewalSteps draws these.
 		"create-resource": {inSteps: true}, "delete-resource": {},

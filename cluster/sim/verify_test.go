@@ -41,6 +41,24 @@ func (w *world) checkFalseAlarm(n *node, s *symlinktree.Snapshot, when string) {
 			w.violation("verify", "%s: %s shows a false alarm about %s: %v", when, n.name, m.name, v)
 		}
 	}
+	w.checkFalseHealing(n)
+}
+
+// checkFalseHealing: no block fails its checksum unless something other than marsd has written a disk.
+func (w *world) checkFalseHealing(n *node) {
+	inc := n.life()
+	if inc == nil || n.snapshot() == nil || slices.ContainsFunc(w.nodes, func(m *node) bool { return m.touched.Load() }) {
+		return
+	}
+	if load, _ := inc.node.Load(res); load.HealedBlocks > 0 || load.CorrectedChecksums > 0 {
+		w.violation("false-healing", "%s has healed %d blocks, and corrected %d checksums", n.name, load.HealedBlocks, load.CorrectedChecksums)
+	}
+}
+
+// hasAllChecksums reports whether a node publishes that all of its copy of a resource has checksums.
+func (n *node) hasAllChecksums(r symlinktree.Resource) bool {
+	s := n.snapshot()
+	return s != nil && schema.ChecksumsCovered.Of(r, n.name).Get(s).Percent == 100
 }
 
 // verifyAtEnd: verify proves the copies of the recovered cluster equal. In some seeds it then has to find and repair a
@@ -75,8 +93,13 @@ func (w *world) verifyAtEnd() {
 	}
 }
 
-// repairFlippedBit changes one bit of a disk. The scrub before it has stored the checksums that tell the intact copy.
+// repairFlippedBit changes one bit of a disk. All checksums have to exist again after the faults, and tell the intact
+// copy.
 func (w *world) repairFlippedBit(members []*node) {
+	lacks := func(n *node) bool { return !n.hasAllChecksums(res) }
+	for end := w.now() + timeout; w.now() < end && slices.ContainsFunc(members, lacks); {
+		w.until(w.now() + time.Second)
+	}
 	r, primary := w.rng(0x666c6970), w.primary()
 	odd := members[r.IntN(len(members))]
 	want, err := w.readDisks(odd.files())
@@ -105,9 +128,11 @@ func TestFalseAlarmIsNoticed(t *testing.T) {
 		fill(other, 1)
 		w.writeDisks(w.nodes[1].files(), other)
 		w.nodes[0].marsadm(timeout, "verify", string(res))
-		w.checkFalseAlarm(w.nodes[0], w.nodes[0].snapshot(), "after the verify")
+		w.checkFalseAlarm(w.nodes[1], w.nodes[1].snapshot(), "after the verify")
 	}})
-	if len(r.found) == 0 || r.found[0].rule != "verify" {
-		t.Errorf("findings %.600v, want a false alarm first", r.found)
+	for _, rule := range []string{"verify", "false-healing"} {
+		if !slices.ContainsFunc(r.found, func(f finding) bool { return f.rule == rule }) {
+			t.Errorf("findings %.600v, want one of the rule %s", r.found, rule)
+		}
 	}
 }

@@ -13,13 +13,13 @@ var (
 	condCopyChanged = verifyConditions.add("copy-changed", Critical, "",
 		"the copy of {member} has changed without a write in {ranges}, and another copy has not",
 		"as primary, {member} would depend on a replica for correct data in these ranges. "+
-			"The action restores the content that the last scrub has confirmed. To keep the change, add --from {member}",
+			"The action restores the content that a checksum, the majority or the log proves. Otherwise add --from HOST",
 		"marsadm verify --repair {res}", "{host}")
 	condContentChanged = verifyConditions.add("content-changed", Warning, "",
 		"the copy of {member} has changed without a write in {ranges}",
 		"its disk has corrupted these data, or another program has written there. "+
 			"The action restores the content of the majority or of the log. "+
-			"If neither has other content, it changes nothing: check these data, and write them again or accept them with --from {member}",
+			"If neither has other content, it changes nothing: check these data, write them again if they are wrong, and accept them with --from {member}",
 		"marsadm verify --repair {res}", "{host}")
 	condCopiesDiffer = verifyConditions.add("copies-differ", Critical, "",
 		"the copies of {members} differ in {ranges}, and no majority tells which one is right",

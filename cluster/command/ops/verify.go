@@ -243,8 +243,8 @@ func changedError(s *control.Session, copies []schema.VerifiedCopy) error {
 		if change.Kind == "" {
 			continue
 		}
-		hint := fmt.Sprintf("check these data, and write them again from a backup. To accept them as they are, "+
-			"run marsadm verify --repair %s --from HOST", s.Res)
+		hint := fmt.Sprintf("check these data, and write them again from a backup if they are wrong. Then accept them with "+
+			"marsadm verify --repair %s --from HOST", s.Res)
 		return refusal.Different.New(hint, "the copy of %s has changed without a write in %s, and no member had the content that was verified last",
 			c.Host, status.SpansText(s.Tree, s.Res, change.Spans))
 	}

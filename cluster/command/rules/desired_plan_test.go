@@ -106,7 +106,7 @@ func TestPlan(t *testing.T) {
 		{file: res + "r: {size: 1024K, retention: 120m, archive: {target: t, keep: 2h, interval: 10s}}", want: "[]"},
 		{file: res + "n: {size: 1M}", want: "[size 1M verify-interval 7d]"},
 		{file: "defaults:", want: "[defaults.verify-interval 7d -> unset]"},
-		{file: "defaults: {verify-interval: 7d, block-size: 4K}\n" + res + "r:", want: "[defaults.block-size 4096 verify-interval off -> 7d]"},
+		{file: "defaults: {verify-interval: 7d, block-size: 4K}\n" + res + "r:", want: "[defaults.block-size 4096 verify-interval 30d -> 7d]"},
 		{file: res + "r: {size: 2M, volumes: {v: 1M}, copies: 3, sync-mode: sync 2}", want: "[size 1M -> 2M volumes.v 1M copies 2 -> 3 sync-mode async -> sync 2]"},
 		{file: res + "r:\n  size: 512K", force: true, want: "line 3: size: it cannot shrink"},
 		{file: res + strings.Repeat("n", 60) + ": {size: 1M, volumes: {wal: 1M}}", want: "has more than 63 characters"},

@@ -102,7 +102,7 @@ func TestReplacedSettings(t *testing.T) {
 }
 
 func TestClonedSettings(t *testing.T) {
-	c := withSettings("defaults/block-size", "4096", "defaults/block-size-gone", "512", "sync-mode", "sync,1", "verify-interval", "0",
+	c := withSettings("defaults/block-size", "4096", "defaults/block-size-gone", "512", "sync-mode", "sync,1", "verify-interval", "2592000",
 		"todo-a/emergency-limit", "20")
 	wantInherited(t, c, PlanClonedSettings(c, "clone"), "set-block-size 4096", "set-sync-mode sync 1; "+emergency)
 }

@@ -483,7 +483,7 @@ var compareMutants = mutants.Group{
 		{Name: "distant ranges joined", In: "scrub.differenceList.add", Old: "l.open.End() == d.Off && ", New: ""},
 		{Name: "half is a majority", In: "scrub.majority", Old: "2*votes[b.content] > total", New: "2*votes[b.content] >= total"},
 		{Name: "a new copy has a vote",
-			In: "scrub.attribute", Old: "majority(candidates, voterOf)", New: "majority(candidates, itself)"},
+			In: "scrub.attribute", Old: "majority(ballots, voterOf)", New: "majority(ballots, itself)"},
 	},
 }
 

@@ -14,7 +14,9 @@ func Changed(t schema.Reader, r symlinktree.Resource, member string) schema.Defe
 	}
 	verdict, order := schema.Verified.Of(r, member).Get(t), Read(t, r).Run.Order
 	isAccepted := order.Mode == schema.VerifyForce && order.Token == verdict.Order && verdict.Outcome != schema.CopySkipped
-	if verdict.Order > change.Found && (isAccepted || verdict.Outcome == schema.CopyRepaired) {
+	hasDiffered := schema.Differed.Of(r, member).Read(t).Stamp > change.Found.Stamp() // a healed block is another matter
+	isRepaired := hasDiffered && verdict.Outcome == schema.CopyRepaired
+	if verdict.Order > change.Found && (isAccepted || isRepaired) {
 		return schema.Defect{}
 	}
 	return change

@@ -72,7 +72,7 @@ func WithEdit(t symlinktree.Reader, r symlinktree.Resource, e Edit) (members []s
 	return members
 }
 
-// ClosingEdit returns where the disk of a secondary was edited, if a majority proves that it differs from what the log
+// ClosingEdit returns where the disk of a secondary was edited, if a scrub proves that it differs from what the log
 // defines. Such a disk stays closed until a resync. A tie proves nothing. A primary stays open,
 // because its clients have built on the edit.
 func ClosingEdit(t symlinktree.Reader, r symlinktree.Resource, member string) (d schema.Defect, closes bool) {
@@ -82,5 +82,6 @@ func ClosingEdit(t symlinktree.Reader, r symlinktree.Resource, member string) (d
 	d = schema.Verified.Of(r, member).Get(t).Defect
 	primary := schema.Primary.Of(r).Get(t)
 	isSecondary := primary != member && slices.Contains(symlinktree.Members(t, r), primary)
-	return d, isSecondary && d.Kind == schema.DefectOdd
+	isProven := d.Kind == schema.DefectOdd || d.Kind == schema.DefectChanged
+	return d, isSecondary && isProven
 }

@@ -13,6 +13,7 @@ import (
 // node, it writes the link instead.
 var settingCases = map[string]struct{ args, link, want string }{
 	"set-sync-durable":                    {args: "r0 off", want: "off"},
+	"set-checksums":                       {args: "r0 off", want: "off"},
 	"set-auto-resync":                     {args: "r0 on", want: "on"},
 	"set-filesystem":                      {args: "r0 xfs", want: "xfs"},
 	"set-mount":                           {args: "r0 /srv/db --owner=db", want: "/srv/db --owner db"},

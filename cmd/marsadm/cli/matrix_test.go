@@ -109,6 +109,7 @@ failback hostx                                                     | R R R R R R
 evacuate hostx                                                     | R R R R R R R R R R R R R R
 set-copies r0 4                                                    | R R R R R R R R R R R R R R
 set-auto-resync r0 on                                              | R D D D D D D D D D D D D D
+set-checksums r0 off                                               | R D D D D D D D D D D D D D
 set-sync-durable r0 off                                            | R D D D D D D D D D D D D D
 set-filesystem r0 xfs                                              | R D D D D D D D D D D D R R
 set-mount r0 /srv/db                                               | R D D D D D D D D D D D R R

@@ -49,7 +49,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		"invite":     {"hostc"}, "set-key": {"hostb", strings.Repeat("a", 52)}, "set-backup": {"hostb", "r0"}, "set-admission": {"secret"}, "set-protection": {"r0", "off"},
 		"apply": {"testdata/desired.yaml"}, "drain": {"hostb"}, "failback": {"hostb"},
 		"move": {"r0", "hostb"}, "evacuate": {"hostb"}, "set-copies": {"r0", "2"}, "set-activation": {"r0", "on"}, "reset-pool": {"fast"},
-		"set-auto-resync": {"r0", "on"}, "set-sync-durable": {"r0", "off"},
+		"set-auto-resync": {"r0", "on"}, "set-checksums": {"r0", "off"}, "set-sync-durable": {"r0", "off"},
 		"add-volume": {"r0", "wal", "$DIR/new"}, "remove-volume": {"r0", "wal"},
 		"set-filesystem": {"r0", "xfs"}, "set-mount": {"r0", "/srv/db"}, "set-units": {"r0", "db"}, "set-address": {"r0", "192.0.2.10/24"},
 		"set-health-check": {"r0", "http"},

@@ -47,7 +47,7 @@ var own = []string{"rotate-secret", "set-disk", "set-global-nbd-default-export",
 	"list", "clone", "move", "evacuate", "drain", "failback", "set-copies", "set-auto-resync", "set-activation", "reset-pool",
 	"set-auto-failover", "get-auto-failover", "set-sync-durable",
 	"snapshot", "snapshot-list", "snapshot-delete", "rehearse", "set-retention", "timeline", "mark", "bisect", "rewind",
-	"add-volume", "remove-volume", "verify-stop", "set-verify-interval", "get-verify-interval",
+	"add-volume", "remove-volume", "verify-stop", "set-verify-interval", "get-verify-interval", "set-checksums",
 	"failover", "admit-clients", "consistent", "clear-disk-error", "why", "history", "report", "top", "check", "tree", "dump-macros", "dump-all-macros", "prettyprint-NAME", "completion"}
 
 // TestCommandTable: every command of the original is implemented or explained, and every other one is in own.

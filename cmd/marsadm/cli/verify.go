@@ -23,8 +23,8 @@ func verifyVerbs() []verb {
 		name: "verify", args: "RES", suggestFor: "scrub compare",
 		help: "scrub: compare the disks of all members while the device is in use; --repair corrects them",
 		about: "Each member reads its disk at the same log position, and heals the blocks that fail their checksums. " +
-			"The command waits for the result without a time limit unless --timeout is given; --watch shows the " +
-			"progress, --no-wait only starts it. Exit code 0: all copies are equal; 4: a copy differs or is " +
+			"The command has no time limit; --no-wait only starts the scrub. " +
+			"Exit code 0: all copies are equal; 4: a copy differs or is " +
 			"unreadable, or the scrub has healed damage and --repair is not given; 5: a member or a backup target was " +
 			"not compared. Where copies differ although no checksum fails, --repair writes the right content, also on " +
 			"the primary: that of the majority, or else that of the copy that agrees with the log. If neither decides, " +

@@ -46,7 +46,7 @@ func TestVerifyResults(t *testing.T) {
 		code, line string
 	}{
 		{equal, equal, ExitDone, "", "all 3 copies of r0 are equal"},
-		{equal, schema.VerifyVerdict{Outcome: schema.CopyRepaired, Repaired: 65536}, ExitDone, "", "hostc: equal after the repair of 64 KiB"},
+		{equal, schema.VerifyVerdict{Outcome: schema.CopyRepaired, Repaired: 65536}, ExitDifferent, "different", "hostc: equal after the repair of 64 KiB"},
 		{equal, skipped, ExitIncomplete, "incomplete", "hostc: not compared: its marsd is of an older release"},
 		{skipped, odd, ExitDifferent, "different", "hostc: differs from the majority in 64 KiB at offset 131072"},
 	} {
@@ -132,7 +132,7 @@ func TestVerifyOfLostSector(t *testing.T) {
 		t.Errorf("with a source: %+v", res)
 	}
 	r.put(`resource-r0/actual-hosta/lost -> {"bytes":512,"first":[{"Off":8192,"Len":512}]}`)
-	if res := r.run("verify", "r0"); res.code != ExitDifferent || strings.Contains(res.err, "--repair") {
+	if res := r.run("verify", "r0"); res.code != ExitDifferent || !strings.Contains(res.err, "no reachable member") {
 		t.Errorf("without a source: %+v", res)
 	}
 }

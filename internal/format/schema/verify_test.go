@@ -34,7 +34,8 @@ func TestVerifyValues(t *testing.T) {
 	survives(t, schema.ContentChanged.Of("r", "a"), schema.Defect{Kind: schema.DefectChanged, Found: 1, Bytes: 2, Count: 3, Spans: schema.Spans{{Off: 4, Len: 2}}})
 	survives(t, schema.VerifyRunning.Of("r"), schema.VerifyRun{Order: order, Phase: schema.PhaseRecheck, Began: most, Mark: most, Tries: 3,
 		At: logrecord.Position{Log: logrecord.Name{Seq: 999999999, Host: host}, Offset: most}, Only: spans})
-	survives(t, schema.VerifyScanning.Of("r", "a"), schema.VerifyScan{Mark: most, State: schema.ScanDone, Read: 1, Total: 2, Size: 3, Unreadable: 4, Digest: host, Detail: detail})
+	survives(t, schema.VerifyScanning.Of("r", "a"), schema.VerifyScan{Mark: most, State: schema.ScanDone, Read: 1, Total: 2, Size: 3, Unreadable: 4, Digest: host, Checked: true, Healed: most})
+	survives(t, schema.VerifyScanning.Of("r", "a"), schema.VerifyScan{Mark: most, State: schema.ScanFailed, Reason: schema.ReasonEnded, Detail: detail})
 	survives(t, schema.Verified.Of("r", "a"), schema.VerifyVerdict{Order: most, Outcome: schema.CopyDifferent, Equal: most, Repaired: most, Reason: schema.ReasonEnded, Detail: detail,
 		Defect: schema.Defect{Kind: schema.DefectUnreadable, Found: most, Bytes: most, Unreadable: 1, Count: 4096, Spans: spans[:schema.MaxDefectSpans]}})
 }

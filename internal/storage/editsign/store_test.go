@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	recordPath = "/record"
-	tablePath  = "/table"
+	recordPath = "/resource/local/record"
+	tablePath  = "/resource/local/table"
 )
 
 // world is a member with a disk of two image files. It is the Disk of its Store.
@@ -39,6 +39,9 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, fs: crashfs.New(1), seal: emptymap.OfflineFingerprint{Heads: emptymap.Digest{1}}}
+	if err := w.fs.MkdirAll("/resource/local"); err != nil {
+		t.Fatal(err)
+	}
 	w.at.Log = logrecord.Name{Seq: 1, Host: "a"}
 	w.images = []ImageTimes{{10, 10, "first"}, {20, 20, "second"}}
 	return w

@@ -3,7 +3,9 @@ package scrubsums
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"mars/internal/sys/vfs"
@@ -24,10 +26,11 @@ var (
 
 func open(t testing.TB, file []byte, periods ...Period) *Table {
 	fsys := crashfs.New(1)
-	if err := vfs.WriteFile(fsys, "/table", file, true); err != nil {
+	const path = "/resource/local/table"
+	if err := errors.Join(fsys.MkdirAll(filepath.Dir(path)), vfs.WriteFile(fsys, path, file, true)); err != nil {
 		t.Fatal(err)
 	}
-	return Open(fsys, "/table", periods)
+	return Open(fsys, path, periods)
 }
 
 // known returns the numbers of the chunks that have a digest, as digits. Each has to be that of the right content.

@@ -30,11 +30,11 @@ var sectorMutants = []Mutant{
 	{Name: "cut-before-hearing", In: "replay.recovery.cutLog", Old: "if r.keepsTail {", New: "if false {"},
 	// A primary serves although a member has more of its log than its scan has found.
 	{Name: "short-scan-counts", In: "plan.decision.needsRecovery", Old: "|| d.scanIsOutdated()", New: ""},
-	// Remembered digests do not choose between differing copies.
-	{Name: "digests-do-not-decide", In: "scrub.env.compare", Old: "if e.digestsDecide(", New: "if false && e.digestsDecide("},
-	// A sync and a backup copy a chunk that contradicts its remembered digest.
-	{Name: "source-not-checked", In: "scrub.supplier.Replace", Old: "if x.pauses() {", New: "if true {"},
-	// A repair by a majority or a digest does not keep what it overwrites.
+	// A client gets a block that fails its checksum.
+	{Name: "read-not-checked", In: "blocksums.Sum.Contradicts", New: "return false"},
+	// A resync copies a block that fails its checksum.
+	{Name: "source-not-checked", In: "disk.checksums.check", New: "return nil"},
+	// A repair by a majority does not keep what it overwrites.
 	{Name: "repair-without-undo",
 		In: "scrub.repairer.prepare", Old: "r.kept.keep(old.overwrittenBy(data))", New: "if false { OLD }"},
 }
