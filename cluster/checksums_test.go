@@ -86,6 +86,25 @@ func TestChecksumBeatsMajority(t *testing.T) {
 	})
 }
 
+// A scheduled scrub does not replace a block by content that its checksum refutes.
+func TestScheduledScrubKeepsError(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newChecked(t, nil, "a", "b")
+		a, b := v.nodes[0], v.nodes[1]
+		eng := b.node.workers.Get("r0").Engine()
+		b.flip(oldData + 1)
+		if err := eng.DropChecksums("so that the next ones cover the wrong bit"); err != nil {
+			t.Fatal(err)
+		}
+		v.awaitChecksums()
+		a.flip(oldData)
+		a.verify(schema.VerifyScheduled, "a different unreadable not-repaired, b unproven alone")
+		if _, err := a.readByte(oldData); !errors.Is(err, syscall.EIO) {
+			t.Errorf("the read of the corrupt block gives %v", err)
+		}
+	})
+}
+
 // A scrub proves the only copy. A corrupt block of it gives an error until a forced repair accepts it.
 func TestChecksumsOfSingleCopy(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {

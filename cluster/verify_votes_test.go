@@ -67,6 +67,22 @@ func TestScheduledRepair(t *testing.T) {
 	})
 }
 
+// Copies that fake-sync has declared equal can come from one wrong image, so they do not outvote the primary.
+func TestFakedCopiesShareVote(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		v := newVoting(t, nil, "a", "b", "c")
+		a := v.nodes[0]
+		for _, n := range v.nodes[1:] {
+			n.flip(oldData)
+			a.put(schema.Faked.Of("r0", n.name).Path, "1")
+		}
+		a.verify(schema.VerifyScheduled, undecided+", c different tie not-repaired")
+		if a.byteAt(oldData) != 'A' {
+			t.Error("the primary was overwritten")
+		}
+	})
+}
+
 func TestUndoOfMajority(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVoting(t, nil, "a", "b", "c")

@@ -44,6 +44,9 @@ func (e *Engine) FillChecksums(ctx context.Context, pace Pacer) error {
 	}
 	err := context.Cause(e.ctx)
 	if err == nil {
+		err = e.diskWriter.StartChecksums()
+	}
+	if err == nil {
 		err = e.importScrubSums(ctx, yielding)
 	}
 	if err == nil {

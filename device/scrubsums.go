@@ -51,7 +51,7 @@ func (e *Engine) importScrubSums(ctx context.Context, pace Pacer) error {
 	}
 	for d := range pass.table.Digests() {
 		if !e.disk.KeepsChecksums() {
-			break
+			return errors.New("they were dropped meanwhile")
 		}
 		if !pass.needs(d) {
 			continue

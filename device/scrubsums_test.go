@@ -85,6 +85,7 @@ func TestScrubSumsHealOlderCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, x, want := upgrade(t)
 		x.flip(rottenByte)
+		must(t, x.e.DropChecksums("no space at first"))
 		x.fillChecksums()
 		x.wantCounts(1, 0)
 		must(t, diff(x.diskContent(), want))

@@ -15,9 +15,10 @@ import (
 type VerifyOptions struct {
 	Options
 	// Repair corrects the sectors for which the majority or the log tells the right content. It changes
-	// no other sector, and Verify then fails with CodeDifferent. With Force the content of the primary always wins.
+	// no other sector, and Verify then fails with CodeDifferent. With Force the content of the primary wins.
 	Repair bool
-	// From names the member whose content always wins in a repair. Only From and Force accept a change of all copies.
+	// From names the member whose content wins in a repair, after its corrupt blocks were healed. Only From and Force
+	// accept a block that no member can heal.
 	From string
 }
 

@@ -96,7 +96,7 @@ func (p *absencePlanner) isShort(m peer) bool {
 	if p.givesWayEarly(m) {
 		margin = max(min(p.record.Fall, total/2), min(maxMargin, total/4))
 	}
-	return sp.Level >= space.LevelWarn || sp.Near || sp.Emergency || sp.Free-margin < max(p.record.Reserve, p.limitBytes())
+	return sp.IsShort() || sp.Free-margin < max(p.record.Reserve, p.limitBytes())
 }
 
 // isUsedUp reports whether fetching or logging is about to stop. Snapshots alone do not take that much space.

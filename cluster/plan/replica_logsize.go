@@ -37,7 +37,7 @@ func (d *decision) shortRooms() map[string]schema.Room {
 // link, which a full file system can refuse.
 func (d *decision) isSpaceLow() bool {
 	sp := d.Facts.Space
-	return sp.Level >= space.LevelWarn || sp.Near || sp.Emergency
+	return sp.IsShort()
 }
 
 // isSpaceShort reports whether a living member needs the space of replayed logs.

@@ -79,7 +79,7 @@ func (m *model) handOverToRot(n *node, block int64) {
 	if c := m.run(n, 0, "primary", string(res), "--live"); m.device(n) != nil {
 		m.w.violation("P23", "%q gives running users a copy that is known to be wrong", c)
 	}
-	m.repair(false)
+	m.repair()
 }
 
 // guest draws the migration of a guest, which need not write, or a step that disturbs the right to write.

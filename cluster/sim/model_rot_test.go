@@ -122,8 +122,10 @@ func (m *model) checkRightCopy() {
 }
 
 // repair runs a repair, which must keep a right copy. If it cannot tell which one that is, the administrator names it.
-// With undo, the repair has to choose by a majority, and is undone.
-func (m *model) repair(undo bool) {
+func (m *model) repair() { m.repairAndUndo(false) }
+
+// repairAndUndo is repair. With undo, that has to choose by a majority, and is undone.
+func (m *model) repairAndUndo(undo bool) {
 	m.await(20*time.Second, func() bool { return m.corruption == nil || m.unhealthy() == "" })
 	m.checkRightCopy()
 	if m.corruption == nil || m.w.failed() {

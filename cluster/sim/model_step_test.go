@@ -150,7 +150,7 @@ func (m *model) perform(line string) {
 	case "heal":
 		m.heal()
 	case "repair":
-		m.repair(slices.Contains(f, "undo"))
+		m.repairAndUndo(slices.Contains(f, "undo"))
 	case "reconnect":
 		m.reconnect()
 	case "mend":

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"mars/cluster/model/buildtag"
 	"mars/cluster/model/desired"
 	"mars/cluster/model/setting"
 	"mars/internal/format/schema"
@@ -28,7 +29,9 @@ func checksums(c *Context, members []string) (list []ChecksumReport) {
 		return nil
 	}
 	for _, m := range members {
-		if share, exists := schema.ChecksumsCovered.Of(c.Resource(), m).Lookup(c.Tree); exists {
+		share, exists := schema.ChecksumsCovered.Of(c.Resource(), m).Lookup(c.Tree)
+		if exists && buildtag.AllHave(c.Tree, buildtag.Level08, m) { // a downgrade leaves the link
+
 			list = append(list, ChecksumReport{Host: m, Percent: share.Percent, NoSpace: share.NoSpace})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/model/buildtag"
 	"mars/cluster/model/verifystate"
 	"mars/internal/format/schema"
 	"mars/internal/format/volume"
@@ -28,7 +29,8 @@ func (c *Context) Verify() *schema.VerifyReport {
 		return nil
 	}
 	r := &schema.VerifyReport{Phase: schema.PhaseIdle, Copies: []schema.VerifiedCopy{}}
-	if seconds := float64(interval); seconds > 0 {
+	followsDefault := buildtag.AllHave(c.Tree, buildtag.Level08, c.designatedOrLast())
+	if seconds := float64(interval); hasOwnSchedule || (interval > 0 && followsDefault) {
 		r.Interval = &seconds
 	}
 	members := symlinktree.Members(c.Tree, c.Resource())
@@ -102,6 +104,9 @@ func unprovenFor(c *Context, member string, v schema.VerifyVerdict) float64 {
 	r := c.Resource()
 	since := max(v.Equal.Stamp(), c.Stamp(schema.VerifyInterval.Of(r).Path), c.Stamp(schema.Disk.Of(r, member).Path),
 		c.Stamp(schema.SkipCheck.Of(r, member).Path))
+	if !schema.VerifyInterval.Of(r).Exists(c.Tree) { // the default can have come with the last upgrade
+		since = max(since, c.Stamp(schema.Buildtag.Of(c.designatedOrLast()).Path))
+	}
 	return c.Age(since).Seconds()
 }
 

@@ -98,7 +98,7 @@ func reportArchives(s *control.Session, order schema.VerifyOrder) (err error) {
 		case backup.LostBytes > 0:
 			notIntact(policy.LacksSectors)
 		case outcome == schema.CopyUnproven:
-			s.Inform("%s: not proven, because it has no scrub checksums of a healthy copy; --full gives it some", what)
+			s.Inform("%s: not proven, because it has no digests of a healthy copy; --full gives it some", what)
 		default:
 			s.Warn("%s was not compared; the log of marsd on %s has the cause", what, a.Host)
 			if comparesTargets(s, a.Host) {

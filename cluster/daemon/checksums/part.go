@@ -37,9 +37,10 @@ type Config struct {
 
 const (
 	longestPause = time.Hour
-	// refillFactor is how many times the duration of the last pass the checksums stay away after they have yielded their
-	// space. Otherwise checksums that cause the shortage themselves would keep the disk busy.
-	refillFactor = 4
+	// Checksums that have yielded their space stay away for a multiple of the longest pass, which doubles each time up to
+	// maxRefillFactor. Otherwise those that cause the shortage themselves would keep the disk busy.
+	firstRefillFactor = 4
+	maxRefillFactor   = 64
 )
 
 // Part implements replica.Part.
@@ -54,11 +55,12 @@ type Part struct {
 	pause wait.Backoff
 	alarm *time.Timer // wakes the worker at next
 
-	eng      *device.Engine // that the following fields are about
-	next     time.Time      // no pass begins before it, unless there is a new gap
-	left     int64          // the bytes that the last pass has left without checksums
-	lastPass time.Duration
-	publish  time.Time // no incomplete share is published before it; zero: the share was complete
+	eng          *device.Engine // that the following fields are about
+	next         time.Time      // no pass begins before it, unless there is a new gap
+	left         int64          // the bytes that the last pass has left without checksums
+	longestPass  time.Duration
+	refillFactor int       // of the last pause after a shortage
+	publish      time.Time // no incomplete share is published before it; zero: the share was complete
 }
 
 // job fills or drops the checksums in the background, because both can wait for a disk.
@@ -107,14 +109,15 @@ func (p *Part) collect() {
 	var pause time.Duration
 	switch {
 	case j.action == dropForSpace:
-		pause = refillFactor * p.lastPass
+		p.refillFactor = min(max(2*p.refillFactor, firstRefillFactor), maxRefillFactor)
+		pause = time.Duration(p.refillFactor) * p.longestPass
 	case j.action == fill && p.left > 0:
 		pause = p.pause.Next()
 	case j.action == fill:
 		p.pause.Reset()
 	}
 	if j.action == fill {
-		p.lastPass = time.Since(j.began)
+		p.longestPass = max(p.longestPass, time.Since(j.began))
 	}
 	p.next = time.Now().Add(pause)
 	p.stopAlarm()

@@ -2,7 +2,7 @@ package checksums
 
 import (
 	"mars/cluster/daemon/replica"
-	"mars/cluster/model/space"
+	"mars/cluster/model/verifystate"
 	"mars/cluster/plan"
 	"mars/device"
 	"mars/internal/format/schema"
@@ -26,6 +26,9 @@ type facts struct {
 	wanted     bool // the setting is on
 	consistent bool // the disk has the content of its log position
 	lacksSpace bool
+	// revertsEdit tells that healing may have reverted a part of an offline edit. The checksums stay until a scrub has
+	// reverted the rest.
+	revertsEdit bool
 }
 
 func readFacts(s *symlinktree.Snapshot, r *replica.Replica, f *plan.Facts, eng *device.Engine) facts {
@@ -35,7 +38,8 @@ func readFacts(s *symlinktree.Snapshot, r *replica.Replica, f *plan.Facts, eng *
 		size:           eng.Size(),
 		wanted:         schema.Checksums.Of(r.Res).Get(s),
 		consistent:     in.Consistent(),
-		lacksSpace:     f.Space.Level >= space.LevelWarn || f.Space.Near || f.Space.Emergency,
+		lacksSpace:     f.Space.IsShort(),
+		revertsEdit:    eng.Counters().HealedBlocks > 0 && verifystate.EditOf(s, r.Res, r.Node) == verifystate.EditSuspected,
 	}
 }
 
@@ -44,6 +48,8 @@ func (f facts) isComplete() bool { return f.Covered == f.size }
 // decide returns what has to happen.
 func (f facts) decide() action {
 	switch {
+	case f.revertsEdit && f.isComplete():
+		return keep
 	case !f.wanted && f.Kept:
 		return dropAsOff
 	case f.lacksSpace && f.Kept:

@@ -83,7 +83,7 @@ func (ls *Files) WatchDiscarded(sp space.State, msgs message.Set) {
 	if ls.listed && !ls.discarded.none {
 		list, err := lineage.ListDiscarded(ls.FS, ls.Dir())
 		ls.discarded = discardedLogs{none: len(list) == 0 && err == nil}
-		low := sp.Level >= space.LevelWarn || sp.Near || sp.Emergency
+		low := sp.IsShort()
 		for _, d := range list {
 			if low && !schema.Resyncing.Of(ls.Res, ls.Node).Get(ls.Tree) &&
 				!slices.Contains(schema.Rejoin.Of(ls.Res, ls.Node).Get(ls.Tree).Files, d.FileName()) {

@@ -191,6 +191,8 @@ func sources(order schema.VerifyOrder, node string, participants []string, d Dif
 		return []string{order.Host}
 	case order.Mode == schema.VerifyForce && !slices.Contains(participants, order.Host):
 		return nil // the others must not overwrite the member that was named as right
+	case order.Mode == schema.VerifyScheduled && len(d.Unreadable) > 0 && len(d.Good) < 2:
+		return nil // healing has refused that copy, perhaps because it fails the checksum of the unreadable one
 	case slices.Contains(d.Good, node):
 		return append([]string{node}, slices.DeleteFunc(slices.Clone(d.Good), func(m string) bool { return m == node })...)
 	case len(d.Good) > 0:
@@ -238,7 +240,8 @@ func votesOf(m string, participants []string, before verdicts, copied bool) func
 	}
 }
 
-// voteOf returns how a copy with a verdict counts. copied: a move has just made it from another copy, or the reverse.
+// voteOf returns how a copy with a verdict counts. copied: a move has just made it from another copy or the reverse,
+// or fake-sync has declared it equal without a proof.
 func voteOf(before schema.VerifyVerdict, copied bool) func(extent.Range) Vote {
 	listed := schema.Defect{Spans: before.Defect.Spans} // after these it is not known where the copy has differed
 	wasWrong := before.Defect.Kind == schema.DefectOdd || before.Defect.Kind == schema.DefectChanged

@@ -151,7 +151,7 @@ func (l *leader) due(s *symlinktree.Snapshot) bool {
 		return false
 	}
 	l.setAlarm(left)
-	return left <= 0
+	return left <= 0 && !l.cfg.IsFilling()
 }
 
 // setAlarm wakes the resource after d, instead of at the time that was set before. It does not unless d is positive.

@@ -173,7 +173,7 @@ func (r *repairer) job(p piece) window.Job {
 }
 
 // errUndecided is the result for a piece without a source. No copy is changed there.
-var errUndecided = errors.New("no checksum, majority or log tells which copy is right")
+var errUndecided = errors.New("no checksum, majority of verified copies or log tells which copy is right")
 
 // rewrite logs a piece with the content of the first source that can deliver it.
 func (r *repairer) rewrite(ctx context.Context, p piece) error {

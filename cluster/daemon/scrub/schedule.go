@@ -42,7 +42,7 @@ func untilDue(s *symlinktree.Snapshot, r symlinktree.Resource, age func(symlinkt
 }
 
 // untilSlot returns the time from a scrub to the next one. Each resource has a fixed place in the interval, so resources
-// that were created or upgraded together are not scrubbed together. That place is skipped if it comes within half an
+// that were created together are not scrubbed together. That place is skipped if it comes within half an
 // interval.
 func untilSlot(r symlinktree.Resource, last time.Time, interval time.Duration) time.Duration {
 	name := sha256.Sum256([]byte(r))

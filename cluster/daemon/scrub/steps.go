@@ -231,8 +231,10 @@ func (e *env) compare(ctx context.Context, barrier schema.VerifyToken, c census)
 		if err != nil {
 			return nil, &fetchError{p.source, err}
 		}
+		isFaked := schema.Faked.Of(e.r.Res, p.name).Get(e.r.Tree).All && before[p.name].Equal == 0
+		mayBeCopy := isFaked || copiedByMove(placement, p.name, e.r.Node)
 		m := ScannedMember{Name: p.name, Digests: digestStream{digests, p.source, &failed},
-			Vote: votesOf(p.name, c.names(), before, copiedByMove(placement, p.name, e.r.Node)), Origin: e.origin(p.name, before[p.name])}
+			Vote: votesOf(p.name, c.names(), before, mayBeCopy), Origin: e.origin(p.name, before[p.name])}
 		members = append(members, m)
 	}
 	diffs, err := compare(ctx, members)

@@ -38,8 +38,10 @@ type Config struct {
 	Peer  func(name string) *transport.Peer     // nil if unknown
 	Alive func() map[string]bool                // reachable peers
 	Age   func(symlinktree.Stamp) time.Duration // real time since a Lamport time
-	Room  func() error                          // why a repair must not log more; nil: it may
-	Spare func(bytes int64) error               // why the file system of the logs cannot spare so much; nil: it can
+	// IsFilling reports whether this node computes missing checksums. A scheduled scrub follows that, and proves them.
+	IsFilling func() bool
+	Room      func() error            // why a repair must not log more; nil: it may
+	Spare     func(bytes int64) error // why the file system of the logs cannot spare so much; nil: it can
 	// KeptWrites returns the last writes to ranges from the retained log of a member that has reached a position.
 	KeptWrites func(ctx context.Context, member string, ranges []extent.Range, since logfile.Position) (logfile.SectorSums, error)
 }

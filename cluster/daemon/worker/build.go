@@ -41,6 +41,7 @@ func (w *Worker) buildParts() {
 	w.buildLogs()
 	w.buildDisk()
 	w.syncMode = w.newSyncMode()
+	w.checksums = w.newChecksumPart()
 	w.Verifier = w.newVerifier()
 	w.Replicas = w.newReplicas()
 	w.changeTracking = resync.NewTracking(w.Replica, resync.TrackingConfig{

@@ -32,6 +32,7 @@ func (w *Worker) listParts() []replica.Part {
 		w.syncMode,
 		&fusePart{devices: w.Devices},
 		snapshotPart{keeper: w.Keeper},
+		w.checksums, // before the scrub, which waits for its job
 		verifyPart{res: w.Res, verifier: w.Verifier},
 		policyPart{policyController: w.policyController},
 		pitrPart{resource: w.resource, pitr: w.PITR, devices: w.Devices, step: &w.step, alone: w.auto.Alone},
@@ -44,7 +45,6 @@ func (w *Worker) listParts() []replica.Part {
 		syncPart{syncer: w.Syncer, limit: w.syncLimit},
 		readRepairPart{replicas: w.Replicas},
 		repair.NewRepairer(w.ctx, w.Replica, w.cfg.RetryMax),
-		w.newChecksumPart(),
 		w.changeTracking,
 		logs.NewBlankCheck(w.ctx, w.Replica),
 	}

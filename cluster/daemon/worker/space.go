@@ -11,8 +11,7 @@ import (
 // have to give their space back.
 func (w *Worker) logsShort() bool {
 	w.shared.SpaceMonitor.Measure()
-	st := w.shared.Space.State(string(w.Res), w.emergencyLimit())
-	return st.Level >= space.LevelWarn || st.Near || st.Emergency
+	return w.shared.Space.State(string(w.Res), w.emergencyLimit()).IsShort()
 }
 
 // emergencyLimit returns the emergency-limit of the resource in percent, 0 if it has none.

@@ -20,7 +20,8 @@ func (w *Worker) newVerifier() *scrub.Verifier {
 		Grace: VerifyGraceScans * w.cfg.Scan, Timeout: verifyTimeoutScans * w.cfg.Scan, Publish: w.cfg.Scan,
 		RetryMin: w.cfg.RetryMin, RetryMax: w.cfg.RetryMax,
 		Peer: w.shared.Peers.Client, Alive: w.shared.Peers.Alive, Room: w.roomForRepair, KeptWrites: w.PITR.KeptWrites,
-		Spare: func(bytes int64) error { return w.shared.SnapshotRoom.Check(w.Dir(), bytes) },
-		Age:   func(s symlinktree.Stamp) time.Duration { return w.shared.LinkAges.Age(s, w.shared.Tree.Clock().Now()) },
+		IsFilling: w.checksums.Busy,
+		Spare:     func(bytes int64) error { return w.shared.SnapshotRoom.Check(w.Dir(), bytes) },
+		Age:       func(s symlinktree.Stamp) time.Duration { return w.shared.LinkAges.Age(s, w.shared.Tree.Clock().Now()) },
 	})
 }

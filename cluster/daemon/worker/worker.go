@@ -9,6 +9,7 @@ import (
 	"mars/cluster/daemon/archiver"
 	"mars/cluster/daemon/attach"
 	"mars/cluster/daemon/autorole"
+	"mars/cluster/daemon/checksums"
 	"mars/cluster/daemon/clients"
 	"mars/cluster/daemon/diskless"
 	"mars/cluster/daemon/export"
@@ -86,6 +87,7 @@ type Worker struct {
 	preResync        *resync.PreResyncKeeper
 	resizer          *attach.Resizer
 	editSigns        *editsign.Store
+	checksums        *checksums.Part
 	syncMode         *syncModePart
 	changeTracking   *resync.Tracking
 	service          *services.Part

@@ -23,6 +23,8 @@ type Operation struct {
 	Text     string // a sentence without its full stop
 	Progress string // in words; empty if it has none
 	Hint     string // how it ends
+
+	yields bool // it keeps no other operation from starting
 }
 
 // Running returns the operations on a resource, by its links. The links of a host that has failed can be out of date.
@@ -75,8 +77,9 @@ func OrderedLayout(t schema.Reader, r symlinktree.Resource, host string) volume.
 
 func (x reader) volumes() (list []Operation) {
 	add := func(name, host, progress string) Operation {
-		return Operation{AddVolume, host, name, fmt.Sprintf("an earlier add-volume of %s has not finished", name), progress,
-			fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", x.r, name)}
+		return Operation{Kind: AddVolume, Host: host, Volume: name, Progress: progress,
+			Text: fmt.Sprintf("an earlier add-volume of %s has not finished", name),
+			Hint: fmt.Sprintf("repeat that command; marsadm remove-volume %s %s cancels it", x.r, name)}
 	}
 	if order, now := OrderedLayout(x.t, x.r, x.primary), schema.Layout.Of(x.r).Get(x.t); order != nil {
 		for _, v := range order.Volumes() {
@@ -86,8 +89,9 @@ func (x reader) volumes() (list []Operation) {
 		}
 		for _, v := range now.Volumes() {
 			if order.SizeOf(v.Name) == 0 {
-				list = append(list, Operation{RemoveVolume, x.primary, v.Name, fmt.Sprintf("an earlier remove-volume of %s has not finished", v.Name),
-					"", fmt.Sprintf("repeat it: marsadm remove-volume %s %s", x.r, v.Name)})
+				list = append(list, Operation{Kind: RemoveVolume, Host: x.primary, Volume: v.Name,
+					Text: fmt.Sprintf("an earlier remove-volume of %s has not finished", v.Name),
+					Hint: fmt.Sprintf("repeat it: marsadm remove-volume %s %s", x.r, v.Name)})
 			}
 		}
 	} else if order, open := pool.NewVolume(x.t, x.r); open {
@@ -108,7 +112,7 @@ func (x reader) resizes() []Operation {
 }
 
 // OfVerify returns the kind of a scrub that begins with a mode. A scheduled one counts as a repair only once it writes,
-// so that it keeps no rollback from starting.
+// and keeps no other operation from starting until then.
 func OfVerify(mode schema.VerifyMode) Kind {
 	if mode.Repairs() && mode != schema.VerifyScheduled {
 		return Repair
@@ -123,8 +127,13 @@ func (x reader) verify() []Operation {
 	}
 	op := Operation{Kind: Verify, Host: x.primary, Text: "a scrub is running",
 		Hint: fmt.Sprintf("wait until it has finished, or: marsadm verify-stop %s", x.r)}
-	if OfVerify(s.Latest().Mode) == Repair || (s.Running() && s.Run.Phase == schema.PhaseRepair) {
+	switch mode := s.Latest().Mode; {
+	case OfVerify(mode) == Repair:
 		op.Kind, op.Text = Repair, "a scrub with --repair is running"
+	case mode == schema.VerifyScheduled && s.Running() && s.Run.Phase == schema.PhaseRepair:
+		op.Kind, op.Text = Repair, "a scheduled scrub is repairing a difference"
+	case mode == schema.VerifyScheduled:
+		op.yields = true
 	}
 	return []Operation{op}
 }
@@ -185,7 +194,7 @@ func (x reader) copied(m string) string {
 // Check returns the conflict, if any, between an operation and those that run on a resource. It skips the running ones
 // that ignore accepts; ignore can be nil.
 func Check(t symlinktree.Reader, r symlinktree.Resource, starts Kind, ignore func(Operation) bool) *Conflict {
-	running := Running(t, r)
+	running := slices.DeleteFunc(Running(t, r), func(op Operation) bool { return op.yields })
 	if ignore != nil {
 		running = slices.DeleteFunc(running, ignore)
 	}

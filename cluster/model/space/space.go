@@ -106,6 +106,9 @@ type State struct {
 	Allowed   bool  // emergency mode is allowed
 }
 
+// IsShort reports whether the space is short. That begins before snapshots have to give theirs back.
+func (s State) IsShort() bool { return s.Level >= LevelWarn || s.Near || s.Emergency }
+
 func (a Amount) String() string {
 	switch {
 	case a.Percent == 0:

@@ -29,8 +29,9 @@ func verifyVerbs() []verb {
 			"not compared. Where copies differ although no checksum fails, --repair writes the right content, also on " +
 			"the primary: that of the majority, or else that of the copy that agrees with the log. If neither decides, " +
 			"no copy changes, and the exit code is 4. The same holds if a disk that differs was changed while it was " +
-			"closed. With --repair --from HOST that member always wins, and with --repair --force the primary. Only " +
-			"these accept a block that fails its checksum and cannot be healed. The repair keeps the overwritten " +
+			"closed. With --repair --from HOST that member wins, and with --repair --force the primary. They heal " +
+			"first, too, and only " +
+			"these accept a block that cannot be healed. The repair keeps the overwritten " +
 			"sectors, and prints the command with --kept that chooses them instead.",
 		example: "marsadm verify r0 --watch",
 		options: uses(optRepair, optFromHost, optKept, optWatch.withHelp("show the progress (2)")),

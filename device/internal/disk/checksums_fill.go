@@ -18,14 +18,11 @@ const fillSyncBytes = 1 << 30
 
 // FillChecksums passes the device once, and computes the checksums that are unknown. It is the only step that takes the
 // word of the disk for the content of a block. It reads neither empty ranges nor blocks that have a checksum, and it
-// leaves out bad sectors. Clients and writeback go on meanwhile.
+// leaves out bad sectors. Clients and writeback go on meanwhile. StartChecksums precedes it.
 func (w *Writer) FillChecksums(ctx context.Context, pace Pacer) error {
 	c := w.dev.sums.Load()
 	if c == nil {
 		return nil
-	}
-	if err := w.startChecksums(c); err != nil {
-		return err
 	}
 	// The program that has used the disk before can have left writes that a power cut would lose.
 	if err := w.dev.Flush(); err != nil {
@@ -52,10 +49,11 @@ func (w *Writer) FillChecksums(ctx context.Context, pace Pacer) error {
 	return c.table.Sync()
 }
 
-// startChecksums creates the files of the checksums if they were dropped. Turn orders that with BeginBypass, and with the
+// StartChecksums creates the files of the checksums if they were dropped. Turn orders that with BeginBypass, and with the
 // moves of the position.
-func (w *Writer) startChecksums(c *checksums) error {
-	if c.table.Active() {
+func (w *Writer) StartChecksums() error {
+	c := w.dev.sums.Load()
+	if c == nil || c.table.Active() {
 		return nil
 	}
 	w.Turn.Lock()
