@@ -4,6 +4,7 @@ package advice
 
 import (
 	"os"
+	"syscall"
 	"testing"
 
 	"mars/e2e/internal/operator"
@@ -51,4 +52,45 @@ func TestAdviceSpace(t *testing.T) {
 			}
 		}, a, []string{"space-used"}},
 	})
+}
+
+// TestAdviceChecksumsMissing: a nearly full /mars drops the checksums, and keeps the recovery points. With space the
+// checksums come back, and protect the data again.
+func TestAdviceChecksumsMissing(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	const mars, size = 64 * rig.MiB, 4 * rig.MiB
+	reserves := "--space-reserve=8M,2M,2M,2M" // the first level lasts from 14 MiB down to 6 MiB of free space
+	c := rig.NewCluster(t, 2, rig.WithMars(mars), rig.WithArgs(append([]string{reserves}, rig.FastArgs...)...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	_, disks := rig.Replicate(a, b, size)
+	a.Adm("set-retention", "r0", "1h")
+	marked := a.FillDevice("r0", size, 'A')
+	a.Adm("mark", "r0", "before")
+	rig.WriteAt(t, a, 0, 'B')
+	image := a.Content("r0")
+	a.WriteBack()
+	rig.AwaitChecksums(a, b)
+
+	fill := &rig.Fill{N: a}
+	var advice operator.Advice
+	a.WaitFor("drops its checksums", func() bool {
+		var space syscall.Statfs_t
+		if err := syscall.Statfs(a.Root(), &space); err != nil {
+			t.Fatal(err)
+		}
+		fill.Set(fill.Size + max(0, int64(space.Bavail)*space.Bsize-11*rig.MiB)) // also what marsd frees meanwhile
+		return !a.HasChecksumFile()
+	})
+	operator.Finds(b, "checksums-missing", func(p operator.Advice) bool { advice = p; return true })
+	operator.Do(c, b, advice.Next)
+
+	fill.Remove()
+	rig.AwaitChecksums(a)
+	operator.IsFine(c)
+	a.Adm("snapshot", "r0", "past", "--at=before")
+	a.HasSnapshot("after the shortage", "past", marked)
+	rig.FlipBit(t, disks[a], rig.MiB)
+	rig.WantSaid(a, rig.VerifyDifferent, "healed on hosta", "verify", "r0")
+	rig.EqualDisks(t, image, a, disks)
 }

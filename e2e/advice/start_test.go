@@ -41,7 +41,8 @@ func TestAdviceEdit(t *testing.T) {
 	a.CreateResource(disks[a])
 	b.JoinResource(disks[b])
 	third.JoinResource(disks[third])
-	a.Adm("verify", "r0")
+	rig.TurnChecksumsOff(c.Nodes...) // they would revert the edits
+	a.Adm("verify", "r0")            // so each copy has a vote of its own
 	whileClosed := func(n *rig.Node, change func()) {
 		n.Stop()
 		if err := os.RemoveAll(n.Root() + "/" + schema.SamplesFile.Of("r0", n.Name).Path); err != nil {

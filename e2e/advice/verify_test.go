@@ -27,6 +27,7 @@ func TestAdviceVerify(t *testing.T) {
 	a.CreateResource(disks[a])
 	b.JoinResource(disks[b])
 	third.JoinResource(sick.Path)
+	rig.TurnChecksumsOff(c.Nodes...)
 	compare := func() {
 		if out, errs, code := a.Try("verify", "r0"); code != rig.VerifyDifferent {
 			t.Errorf("verify has the exit code %d:\n%s%s", code, out, errs)
@@ -41,11 +42,6 @@ func TestAdviceVerify(t *testing.T) {
 			sick.Heal()
 		}, a, []string{"copy-unreadable"}},
 		{"no majority", func() {
-			rig.FlipBit(t, disks[b], 78)
-			rig.FlipBit(t, disks[third], 79)
-			compare()
-		}, b, []string{"copy-changed"}},
-		{"no majority and no digest", func() {
 			a.QemuWrite(image, 7, 0) // so the log decides
 			rig.Settle(a, b)
 			rig.Settle(a, third)
@@ -62,17 +58,56 @@ func TestAdviceVerify(t *testing.T) {
 		}, a, []string{"verify-overdue"}},
 	})
 
-	// The advice does not accept a change of all copies; only --from does.
+	// No copy matches its checksum. Only --from accepts such a block.
 	a.Adm("set-verify-interval", "r0", "0")
-	a.Adm("verify", "r0")
+	a.Adm("set-checksums", "r0", "on")
+	rig.AwaitChecksums(c.Nodes...)
 	for _, disk := range disks {
 		rig.FlipBit(t, disk, size-1)
 	}
 	image[size-1] = rig.ReadFile(t, disks[a])[size-1]
-	rig.WantSaid(a, rig.VerifyDifferent, "has changed without a write", "verify", "r0")
 	rig.WantSaid(a, rig.VerifyDifferent, "--from HOST", "verify", "r0", "--repair")
+	a.Adm("verify", "r0", "--repair", "--from=hosta")
+	rig.EqualDisks(t, image, a, disks)
+}
+
+// TestAdviceScrubChecksums follows the advice for copies that contradict the scrub checksums of version 0.7: in one
+// chunk only the primary does, and in another one both members do.
+func TestAdviceScrubChecksums(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	const size, onPrimary, onBoth = 4 * rig.MiB, rig.MiB, 3 * rig.MiB
+	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
+	a, b := c.Nodes[0], c.Nodes[1]
+	a.Bin = rig.ReleasedBin(t, "ed89397")
+	b.Bin = a.Bin
+	c.Form()
+	disks := map[*rig.Node]string{a: a.RandomDisk("disk", size), b: b.Disk("disk", size)}
+	a.CreateResource(disks[a])
+	b.JoinResource(disks[b])
+	a.Adm("verify", "r0")
+	for _, n := range c.Nodes {
+		n.WaitFor("stores its scrub checksums", n.HasScrubChecksums)
+	}
+	rig.FlipBit(t, disks[a], onPrimary)
+	rig.WantSaid(a, rig.VerifyDifferent, "", "verify", "r0")
+	for _, n := range c.Nodes {
+		n.WaitFor("stores its scrub checksums", n.HasScrubChecksums)
+		rig.FlipBit(t, disks[n], onBoth)
+	}
+	image := rig.ReadFile(t, disks[b])
+	for _, n := range c.Nodes {
+		n.Stop()
+		n.Bin = rig.Bin
+		n.Start()
+		rig.AwaitChecksums(n)
+	}
+
+	operator.Tells(a, "copy-changed")
 	operator.Tells(a, "content-changed")
-	rig.WantSaid(a, 0, "has accepted", "verify", "r0", "--repair", "--from=hosta")
+	rig.WantSaid(a, rig.VerifyDifferent, "--from HOST", "verify", "r0", "--repair") // the advice accepts no change of all copies
+	operator.Tells(a, "content-changed")
+	a.Adm("verify", "r0", "--repair", "--from=hosta")
 	operator.IsFine(c)
 	rig.EqualDisks(t, image, a, disks)
 }

@@ -75,6 +75,7 @@ func TestFlaggedRecoveryPoint(t *testing.T) {
 	a, b := c.Nodes[0], c.Nodes[1]
 	archive, out := dir+"/archive", dir+"/r0.img"
 	_, disks := rig.Replicate(a, b, 4*rig.MiB)
+	rig.TurnChecksumsOff(a, b)
 	rig.FlipBit(t, disks[b], rig.MiB)
 	b.Adm("set-archive", "r0", archive, "1h", "--interval=1s")
 	b.Adm("mark", "r0", "corrupt")
@@ -91,35 +92,36 @@ func TestFlaggedRecoveryPoint(t *testing.T) {
 	alone(t, nil, 6, "can have wrong blocks", "restore", archive, out, "--at=corrupt", "--yes")
 }
 
-// TestBackupOfCorruptData: all copies have changed without a write. Each backup and its restore say so, until the data
+// TestBackupOfCorruptData: a block is corrupt in all copies. Each backup and its restore say that they lack it, until it
 // is written again. The earlier backup stays in good standing.
 func TestBackupOfCorruptData(t *testing.T) {
 	t.Parallel()
+	const size, salvaged = 4 * rig.MiB, 6
 	c, dir := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...)), rig.WorkDir(t)
 	a, b := c.Nodes[0], c.Nodes[1]
 	backups := dir + "/backups"
-	_, disks := rig.Replicate(a, b, 4*rig.MiB)
-	image := a.FillDevice("r0", 4*rig.MiB, 'a')
-	a.Adm("verify", "r0")
+	disks := []string{a.RandomDisk("disk", size), b.Disk("disk", size)}
+	image := rig.ReadFile(t, disks[0])
+	a.CreateResource(disks[0])
+	b.JoinResource(disks[1])
+	rig.AwaitChecksums(a, b)
 	a.Adm("mark", "r0", "intact")
 	a.Adm("backup", "r0", backups)
-	a.WriteBack()
-	rig.Settle(a, b)
 
-	rig.FlipBit(t, disks[a], rig.MiB)
-	rig.WantSaid(a, 0, "have changed on hosta", "backup", "r0", backups, "--full") // hostb supplies the chunk
-	rig.FlipBit(t, disks[b], rig.MiB)
-	const wrong = "contradict their scrub checksums"
-	rig.WantSaid(a, 6, wrong, "backup", "r0", backups, "--full")
+	for _, disk := range disks {
+		rig.FlipBit(t, disk, rig.MiB)
+	}
 	rig.WriteAt(t, a, 0, 'x')
-	rig.WantSaid(a, 6, wrong, "backup", "r0", backups)
-	alone(t, nil, 1, "can have wrong blocks", "archive", "check", backups)
-	alone(t, nil, 1, "add --yes", "restore", backups, dir+"/newest")
-	alone(t, nil, 6, "can have wrong blocks", "restore", backups, dir+"/newest", "--yes")
+	rig.WantSaid(a, salvaged, "its restore needs --salvage", "backup", "r0", backups, "--full")
+	rig.WriteAt(t, a, 0, 'y')
+	rig.WantSaid(a, salvaged, "its restore needs --salvage", "backup", "r0", backups)
+	alone(t, nil, 1, "--salvage", "restore", backups, dir+"/newest")
+	alone(t, nil, salvaged, "missing: offset 1048576, length 4096", "restore", backups, dir+"/newest", "--salvage")
 	alone(t, nil, 0, "", "restore", backups, dir+"/intact", "--at=intact")
 	rig.Same(t, "the earlier backup", rig.ReadFile(t, dir+"/intact"), image)
 
-	image = a.FillDevice("r0", 4*rig.MiB, 'b')
+	image = a.FillDevice("r0", size, 'b')
+	a.WriteBack()
 	a.Adm("backup", "r0", backups)
 	alone(t, nil, 0, "", "restore", backups, dir+"/renewed")
 	rig.Same(t, "the backup of the new data", rig.ReadFile(t, dir+"/renewed"), image)

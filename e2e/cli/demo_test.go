@@ -76,7 +76,7 @@ func TestDemo(t *testing.T) {
 	t.Parallel()
 	text := keepDemo(t, nil, "marsadm apply cluster.yaml", "1 resource: no problems", "beta is the new primary",
 		"writes that the application had flushed on alpha", "marsd has sent a notification", "alpha has rejoined by itself",
-		"automatic failover from alpha to beta", "resource-r0/primary", "the device is exactly as it was")
+		"automatic failover from alpha to beta", "resource-r0/primary", "has healed its disk", "the device is exactly as it was")
 	const twoScreens = 120
 	if story, _, _ := strings.Cut(text, "PASSED"); strings.Count(story, "\n") > twoScreens {
 		t.Errorf("the demo has more than %d lines\n%s", twoScreens, text)

@@ -18,6 +18,7 @@ func TestPoolMoveKeepsData(t *testing.T) {
 	cl := rig.PoolCluster(t, []string{"limit=16M", "limit=16M", "limit=16M"}, rig.FastArgs...)
 	a, b, c := cl.Nodes[0], cl.Nodes[1], cl.Nodes[2]
 	a.Adm("create-resource", "r0", "--size=1M", "--on=hosta,hostb")
+	rig.TurnChecksumsOff(a, b)
 	rig.FlipBit(t, a.PoolDisks()[0], 500_000)
 	rig.WantSaid(a, 1, "the copy on hostb of ranges that differ", "move", "r0", "hostb", "hostc")
 	b.WaitView("diskstate", "Differs")

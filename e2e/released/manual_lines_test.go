@@ -147,6 +147,7 @@ var situations = []situation{
 	{`resume-|connect|up|attach`, "b", pair, "b down r0"},
 	{`delete-file`, "a", alone + "a set-link yes userspace/backup-done", ""},
 	{`set-traffic-limit .* hostb`, "a", joined, same},
+	{`get-verify-interval`, "a", single + "a set-verify-interval r0 7d", same}, // the changelog has the new default
 	{`set-`, "b", pair, "b set-replay-delay r0 1"},
 	{``, "b", pair, same},
 }

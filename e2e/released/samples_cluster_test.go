@@ -10,9 +10,11 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 	"mars/internal/testkit/mutants"
 	"mars/internal/testkit/testutil"
+	"mars/symlinktree"
 )
 
 // The retention of all that a sample keeps. Ten years are the most that marsadm accepts.
@@ -33,8 +35,22 @@ func openSample(t *testing.T, s sample, mutant string) *rig.Cluster {
 		}
 		n.Args = append(n.Args, sampleEventsAge)
 	}
+	prepareSample(t, c, s)
 	startTogether(t, c)
 	return c
+}
+
+// prepareSample runs before the start of today's marsd. It turns the scheduled scrubs off, because the age of a sample
+// would decide whether one changes the stored state before its check.
+func prepareSample(t testing.TB, c *rig.Cluster, s sample) {
+	t.Helper()
+	for _, f := range s.features {
+		x := newScene(t, c, s, f)
+		x.setEverywhere(schema.VerifyInterval.Of(symlinktree.Resource(x.res)).Path, "0")
+		if f.beforeStart != nil {
+			f.beforeStart(x)
+		}
+	}
 }
 
 // startTogether starts marsd on all nodes, and waits until each knows that the others run.

@@ -3,12 +3,14 @@
 package released
 
 import (
+	"os"
 	"path/filepath"
+	"time"
 
 	"mars/e2e/internal/rig"
 )
 
-// The features of this file are the results of scrubs, and lost sectors.
+// The features of this file are the results of scrubs, checksums, and lost sectors.
 
 // scrubFeature is the verdict of a scrub that has found a difference between two of three copies.
 var scrubFeature = feature{
@@ -33,19 +35,62 @@ const (
 	sumsFlipAt   = 3 * rig.MiB
 )
 
-// scrubSumsFeature has scrub checksums of two copies. Only they can tell which copy is intact.
+// scrubSumsFeature has scrub checksums of two copies. Only they can tell which copy is intact, when a bit flips before
+// the block checksums are computed.
 var scrubSumsFeature = feature{
-	name: "scrub-sums", since: release06,
-	record: recordScrubSums,
+	name: "scrub-sums", since: release06, until: release07,
+	record:      recordScrubSums,
+	beforeStart: keepPrimaryClosed,
 	check: func(x *scene) {
-		x.wantDevices("intact", x.a, x.res)
-		if x.hasLogged(x.a, "another program may have written") { // the scrub that follows would renew the checksums
+		openWithFlippedBit(x)
+		if x.hasLogged(x.a, "another program may have written") {
 			x.t.Fatal("hosta takes its disk for edited")
 		}
-		rig.FlipBit(x.t, x.disk(x.a), sumsFlipAt)
-		x.a.Adm("verify", x.res, "--repair")
 		x.wantDevices("intact", x.a, x.res)
+		for _, n := range []*rig.Node{x.a, x.b} {
+			n.WaitFor("has removed its scrub checksums", func() bool { return len(x.files(n, "local-*/agreed*")) == 0 })
+		}
+		x.a.Adm("verify", x.res)
 	},
+}
+
+// checksumsFeature has block checksums. New ones would cover a bit that flips before the disk is opened.
+var checksumsFeature = feature{
+	name: "checksums", since: nextRelease,
+	record: func(x *scene) {
+		x.create(sumsDiskSize, x.b)
+		rig.AwaitChecksumsOf(x.res, x.a, x.b)
+		x.write(x.a, x.res, "later", 300, 1)
+		x.settle(x.a, x.b)
+		x.expectDevices("intact", x.a, x.res)
+	},
+	beforeStart: keepPrimaryClosed,
+	check: func(x *scene) {
+		openWithFlippedBit(x)
+		x.wantDevices("intact", x.a, x.res)
+		x.a.Adm("verify", x.res, "--repair")
+		rig.Same(x.t, "the disk of hosta", rig.ReadFile(x.t, x.disk(x.a)), x.image("intact", 0))
+	},
+}
+
+// keepPrimaryClosed leaves the disk of hosta to openWithFlippedBit.
+func keepPrimaryClosed(x *scene) { x.setEverywhere("resource-"+x.res+"/todo-hosta/attach", "0") }
+
+// openWithFlippedBit opens the disk of hosta as soon as hostb can supply blocks, and waits for its checksums.
+func openWithFlippedBit(x *scene) {
+	x.t.Helper()
+	rig.AwaitChecksumsOf(x.res, x.b)
+	before, err := os.Stat(x.disk(x.a))
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	rig.FlipBit(x.t, x.disk(x.a), sumsFlipAt)
+	if err := os.Chtimes(x.disk(x.a), time.Time{}, before.ModTime()); err != nil { // a new time would be the sign of an edit
+		x.t.Fatal(err)
+	}
+	x.a.Adm("wait-cluster")
+	x.a.Adm("attach", x.res)
+	rig.AwaitChecksumsOf(x.res, x.a)
 }
 
 func recordScrubSums(x *scene) {

@@ -36,7 +36,7 @@ var catches = []catch{
 	{"old-join-stays-unfinished", fullSample(release03, true), "half-join", "leaves the disk closed"},
 	{"restore-marker-ignored", fullSample(release04, false), "half-restore", "exists already"},
 	{"incomplete-device-stays", fullSample(release04, true), "half-restore", "serves the incomplete restore"},
-	{"upgrade-begins-era", fullSample(release07, true), "scrub-sums", "no majority"},
+	{"upgrade-begins-era", fullSample(release07, true), "scrub-sums", `compared with "intact"`},
 	{"upgrade-begins-era", fullSample(release06, false), "snapshot-sums", "do not notice a flipped bit"},
 	{"scrub-era-ignored", staleSumsSample, "scrub-sums", "exit code 0"},
 	{"snapshot-era-ignored", staleSumsSample, "snapshot-sums", "rejects an intact block"},

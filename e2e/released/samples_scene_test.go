@@ -59,6 +59,20 @@ func (x *scene) link(n *rig.Node, name string) string {
 	return n.Link("resource-" + x.res + "/" + name)
 }
 
+// setEverywhere sets a link of the resource by hand on each node that knows the resource. No marsd may run.
+func (x *scene) setEverywhere(path, value string) {
+	x.t.Helper()
+	for _, n := range x.nodes() {
+		if x.link(n, "size") == "" {
+			continue
+		}
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(n.Root(), path)), 0o700); err != nil {
+			x.t.Fatal(err)
+		}
+		n.Ln(value, path)
+	}
+}
+
 // hasLogged reports whether the marsd of a node has logged a message about the resource.
 func (x *scene) hasLogged(n *rig.Node, message string) bool {
 	pattern := regexp.QuoteMeta(message) + `.* resource=` + x.res + `\s`

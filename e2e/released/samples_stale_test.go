@@ -59,12 +59,11 @@ var staleScrubSums = feature{
 	},
 	afterEnd: wantSamePosition,
 	check: func(x *scene) {
-		x.a.Adm("up", x.res)
 		x.b.Adm("up", x.res)
+		openWithFlippedBit(x)
+		x.a.Adm("up", x.res)
 		x.a.Adm("primary", x.res)
-		x.wantDevices("intact", x.a, x.res)
-		rig.FlipBit(x.t, x.disk(x.a), sumsFlipAt)
-		rig.WantSaid(x.a, rig.VerifyDifferent, "no majority", "verify", x.res, "--repair")
+		rig.WantSaid(x.a, rig.VerifyDifferent, "could not tell the right one", "verify", x.res, "--repair")
 	},
 }
 

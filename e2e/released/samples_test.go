@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"mars/e2e/internal/rig"
+	"mars/internal/sys/lists"
 	"mars/internal/testkit/testutil"
 )
 
@@ -24,6 +25,8 @@ const (
 	release05 = "f9df46d"
 	release06 = "e04bd93"
 	release07 = "ed89397"
+
+	nextRelease = "next" // today's programs; their features get the commit when it is released
 )
 
 // sample describes one file of testdata/samples.
@@ -49,7 +52,7 @@ func (s sample) file() string { return filepath.Join("testdata", "samples", s.na
 
 // hasSince reports whether the sample is of a release or a later one.
 func (s sample) hasSince(release string) bool {
-	return slices.Contains(rig.ReleasedSince(release), s.release)
+	return release != nextRelease && slices.Contains(rig.ReleasedSince(release), s.release)
 }
 
 // feature is one kind of stored state. It has a resource of its own, so that its check can run alone.
@@ -64,6 +67,8 @@ type feature struct {
 	beforeEnd func(*scene) // for a state that would pass if marsd ran on
 	afterEnd  func(*scene) // when no marsd runs any more
 
+	// beforeStart changes the unpacked sample while no marsd runs; it can be nil.
+	beforeStart func(*scene)
 	// check runs with today's programs.
 	check func(*scene)
 }
@@ -73,7 +78,7 @@ type feature struct {
 var allFeatures = []feature{
 	eventsFeature, keysFeature, laggingFeature, handoverFeature, splitBrainFeature, unitsFeature,
 	bitmapFeature, unfinishedResyncFeature, poolsFeature, unmountedPoolFeature, snapshotsFeature,
-	snapshotSumsFeature, windowFeature, scrubFeature, scrubSumsFeature, backupsFeature, archiveFeature,
+	snapshotSumsFeature, windowFeature, scrubFeature, scrubSumsFeature, checksumsFeature, backupsFeature, archiveFeature,
 	lostSectorsFeature, serviceFeature, unfinishedRestoreFeature, unfinishedJoinFeature, lastWriteFeature, votersFeature,
 }
 
@@ -124,6 +129,29 @@ func TestSamples(t *testing.T) {
 					}
 					f.check(newScene(t, c, s, f))
 				})
+			}
+		})
+	}
+}
+
+// TestSamplesOfNextRelease records and checks the features that no release has stored yet, with today's programs.
+func TestSamplesOfNextRelease(t *testing.T) {
+	testutil.Long(t)
+	features := lists.Filter(allFeatures, func(f feature) bool { return f.since == nextRelease })
+	for _, killed := range []bool{false, true} {
+		s := sample{release: nextRelease, killed: killed, features: features}
+		t.Run(s.name(), func(t *testing.T) {
+			t.Parallel()
+			c := newSampleCluster(t, s)
+			c.Form()
+			for _, f := range features {
+				f.record(newScene(t, c, s, f))
+			}
+			endSample(c, s)
+			prepareSample(t, c, s)
+			startTogether(t, c)
+			for _, f := range features {
+				f.check(newScene(t, c, s, f))
 			}
 		})
 	}

@@ -113,48 +113,34 @@ func wantUnreadable(n *rig.Node, off int64) {
 	}
 }
 
-// TestReleasedScrubChecksums: the checksums of a release's scrub still tell the intact one of two copies after the upgrade.
-// Version 0.6 discards them when it starts after another version, so it needs one scrub after a downgrade.
+// TestReleasedScrubChecksums: the scrub checksums of a release heal a bit that has flipped before the upgrade. The writes
+// of that release after a downgrade do not turn into errors at the next upgrade.
 func TestReleasedScrubChecksums(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	release := rig.PreviousRelease
-	c := rig.NewCluster(t, 2, rig.Apart(), rig.WithArgs(rig.FastArgs...))
-	a, b := c.Nodes[0], c.Nodes[1]
-	formWith(c, release)
-	image, disks := rig.Replicate(a, b, 8*rig.MiB)
-	changeTo := func(version string) {
-		changeAll(c, (*rig.Node).Stop, version)
-		a.Primary()
-	}
-	// Without checksums this release would repair nothing, and an earlier one would keep the flipped bit.
-	repairsPrimary := func(off int64) {
-		rig.FlipBit(t, disks[a], off)
-		a.Adm("verify", "r0", "--repair")
-		rig.Same(t, "the repaired device", a.Content("r0"), image)
-	}
-
+	a, b, disks := pairOfVersion(t, release, 8*rig.MiB)
+	image := rig.ReadFile(t, disks[a])
 	a.Adm("verify", "r0")
-	awaitChecksums(c)
+	a.WaitFor("stores its scrub checksums", a.HasScrubChecksums)
+	b.WaitFor("stores its scrub checksums", b.HasScrubChecksums)
 	writeBlock(a, image, 2*rig.MiB, 'a') // only the record of writes tells that this is no damage
-	changeTo(current)
-	writeBlock(a, image, 3*rig.MiB, 'b')
-	repairsPrimary(5 * rig.MiB)
-
-	writeBlock(a, image, 2*rig.MiB, 'c')
-	changeTo(release)
-	writeBlock(a, image, 3*rig.MiB, 'd')
-	a.Adm("verify", "r0")
-	awaitChecksums(c)
-	repairsPrimary(6 * rig.MiB)
-	rig.EqualDisks(t, image, a, disks)
-}
-
-// awaitChecksums waits until each member has stored the checksums of the last scrub.
-func awaitChecksums(c *rig.Cluster) {
-	for _, n := range c.Nodes {
-		n.WaitFor("stores its scrub checksums", func() bool {
-			return len(n.ResourceFiles("local-*/agreed")) == 1 && len(n.ResourceFiles("local-*/agreed-scan")) == 0
-		})
+	rig.FlipBit(t, disks[a], 5*rig.MiB)
+	for _, n := range []*rig.Node{a, b} {
+		reloadTo(n, current)
+		rig.AwaitChecksums(n)
 	}
+	a.Primary()
+	rig.Same(t, "the healed device", a.Content("r0"), image)
+
+	writeBlock(a, image, 2*rig.MiB, 'b')
+	for i, version := range []string{release, current} {
+		changeAll(a.Cluster, (*rig.Node).Stop, version)
+		a.Primary()
+		writeBlock(a, image, (3+i)*rig.MiB, 'c')
+		a.WriteBack()
+		a.Adm("verify", "r0")
+		rig.Same(t, "the device under "+version, a.Content("r0"), image)
+	}
+	rig.EqualDisks(t, image, a, disks)
 }

@@ -30,7 +30,7 @@ func pairOfVersion(t *testing.T, version string, size int64, args ...string) (a,
 }
 
 // TestReleasedOfflineEdit: the verified image of the primary is edited while it is detached, and invalidate runs on the
-// secondary. Both copies then have the edit.
+// secondary. Both copies then have the edit, unless block checksums revert it.
 func TestReleasedOfflineEdit(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
@@ -42,13 +42,20 @@ func TestReleasedOfflineEdit(t *testing.T) {
 		wantEdit bool
 	}{
 		{"0.6 as the negative control", firstChecksums, nil, false},
-		{"today", current, nil, true},
+		{"today without checksums", current, nil, true},
+		{"today", current, nil, false},
 		{"detached by the previous release", rig.PreviousRelease, []string{current}, true},
 		{"back and up again", current, []string{rig.PreviousRelease, current}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			a, b, disks := pairOfVersion(t, c.first, size)
+			switch {
+			case c.first == current && c.wantEdit:
+				rig.TurnChecksumsOff(a, b)
+			case c.first == current:
+				rig.AwaitChecksums(a, b)
+			}
 			a.Adm("verify", "r0")
 			a.Adm("secondary", "r0")
 			a.Adm("detach", "r0")
@@ -62,7 +69,7 @@ func TestReleasedOfflineEdit(t *testing.T) {
 			}
 			a.Adm("attach", "r0")
 			a.Primary()
-			if c.later != nil || c.first == current { // the checksums of the secondary must not decide against the edit
+			if c.wantEdit { // the scrub checksums of the secondary must not decide against the edit
 				rig.WantSaid(a, rig.VerifyDifferent, "there is no majority", "verify", "r0")
 			}
 
@@ -75,6 +82,35 @@ func TestReleasedOfflineEdit(t *testing.T) {
 				a.Adm("verify", "r0")
 				rig.Same(t, "the device of the primary", a.Content("r0"), edited)
 			}
+		})
+	}
+}
+
+// TestReleasedMixedScrub: either version leads the scrub of a mixed cluster. Today's member heals its flipped bit from
+// the other one, whose own flipped bit is found and repaired.
+func TestReleasedMixedScrub(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	for i, name := range []string{"today is primary", "today is secondary"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, _, disks := pairOfVersion(t, rig.PreviousRelease, 4*rig.MiB)
+			image := rig.ReadFile(t, disks[a])
+			today, old := a.Cluster.Nodes[i], a.Cluster.Nodes[1-i]
+			reloadTo(today, current)
+			rig.AwaitChecksums(today)
+			a.Primary()
+			today.Adm("verify", "r0")
+			old.Adm("verify", "r0")
+
+			rig.FlipBit(t, disks[today], rig.MiB)
+			old.Adm("verify", "r0", "--repair")
+			rig.Same(t, "the healed disk", rig.ReadFile(t, disks[today]), image)
+
+			rig.FlipBit(t, disks[old], 2*rig.MiB)
+			rig.WantSaid(today, rig.VerifyDifferent, "", "verify", "r0")
+			today.Adm("verify", "r0", "--repair", "--from="+today.Name)
+			rig.EqualDisks(t, image, a, disks)
 		})
 	}
 }

@@ -147,7 +147,10 @@ func (s *drillStory) failsUntil(damage, cause, repair string) {
 
 // overwrite returns the scripts that destroy a sector on the disk of the standby, and that restore it. The damage is
 // repeated until then, because replay heals a sector that the primary writes, as XFS does with its superblock.
+// It turns the checksums off, which would heal the sector, too.
 func (s *drillStory) overwrite(sector string) (damage, repair string) {
+	s.run(s.standby, "marsadm set-checksums db off")
+	s.await(s.standby, "test ! -e /mars/resource-db/local-"+s.standby+"/checksums-index")
 	write := "dd of=" + s.image + " seek=" + sector + " count=1 conv=notrunc"
 	save := "dd if=" + s.image + " of=/root/sector skip=" + sector + " count=1"
 	damage = save + " && systemd-run --unit=damage sh -c 'while :; do yes | " + write + " status=none; sleep 0.2; done'"

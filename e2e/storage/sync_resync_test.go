@@ -52,6 +52,7 @@ func TestIncrementalSync(t *testing.T) {
 		putBytes(a, ca, image, off, byte(1+off/rig.MiB), 64<<10)
 	}
 	b.JoinResource(b.Disk("r0", size))
+	rig.TurnChecksumsOff(a, b) // they would heal the change of the control
 	settle := func() {
 		t.Helper()
 		b.WaitFor("is consistent", func() bool { return b.View("is-consistent", "r0") == "1" })
@@ -132,9 +133,8 @@ func TestIncrementalSync(t *testing.T) {
 	b.WaitFor("reports the gap", func() bool {
 		return strings.Contains(b.Link("resource-r0/actual-"+b.Name+"/msg-err-log-not-contiguous"), "invalidate")
 	})
-	// Control: another program changes the disk, far from all writes to the device.
-	b.Adm("detach", "r0")
-	b.WaitView("is-attach", "0")
+	// Control: another program changes the disk, far from all writes to the device. On a closed disk, marsd would
+	// notice that, and start a scrub.
 	f, err := os.OpenFile(b.Path("r0"), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -143,6 +143,8 @@ func TestIncrementalSync(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Close()
+	b.Adm("detach", "r0")
+	b.WaitView("is-attach", "0")
 	said = b.Adm("invalidate", "r0")
 	if !strings.Contains(said, "only these are compared") {
 		t.Errorf("after emergency mode invalidate does not report an incremental sync:\n%s", said)

@@ -9,7 +9,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// TestForeignWriteInTrimmedRange: verify reads what marsd knows as empty, and both ways of repair overwrite it.
+// TestForeignWriteInTrimmedRange: verify reads what marsd knows as empty, and heals it. Without checksums, both ways of
+// repair overwrite it.
 func TestForeignWriteInTrimmedRange(t *testing.T) {
 	testutil.Long(t)
 	const size, off = 80 * rig.MiB, 33*rig.MiB + 5000
@@ -27,9 +28,14 @@ func TestForeignWriteInTrimmedRange(t *testing.T) {
 		rig.FlipBit(t, disk, off)
 	}
 
+	rig.AwaitChecksums(a, b)
 	spoil()
-	runVerify(a, rig.VerifyDifferent, "equal, "+differentAt(off))
-	a.Adm("verify", "--repair", "r0")
+	runVerify(a, rig.VerifyDifferent, "equal, repaired")
+
+	rig.TurnChecksumsOff(a, b)
+	spoil()
+	runVerify(a, rig.VerifyDifferent, differentAt(off)+", "+differentAt(off))
+	a.Adm("verify", "--repair", "r0", "--from=hosta")
 	runVerify(a, rig.VerifyEqual, "equal, equal")
 
 	spoil()

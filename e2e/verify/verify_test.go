@@ -124,8 +124,9 @@ func replicateRandom(c *rig.Cluster, size int64) (image []byte, disks map[*rig.N
 	return image, disks
 }
 
-// TestVerifyFlippedBit: one flipped bit on any of three members is found, attributed and repaired, while a client writes
-// to the same chunk. The disks are loop devices, and the bit flips in their files, so their page cache does not show it.
+// TestVerifyFlippedBit: without checksums, one flipped bit on any of three members is found, outvoted and repaired, while
+// a client writes to the same chunk. The disks are loop devices, and the bit flips in their files, so their page cache
+// does not show it.
 func TestVerifyFlippedBit(t *testing.T) {
 	t.Parallel()
 	const size, written = 4 * rig.MiB, 3*verifyChunk + verifyChunk/2
@@ -144,6 +145,7 @@ func TestVerifyFlippedBit(t *testing.T) {
 			n.JoinResource(devices[i])
 		}
 	}
+	rig.TurnChecksumsOff(c.Nodes...)
 	l := rig.StartLoadOn(a, "r0", image[:written], time.Millisecond)
 	for i, n := range c.Nodes {
 		if i > 0 && testutil.Short() {
@@ -215,6 +217,7 @@ func TestVerifyUnreadableSector(t *testing.T) {
 	image := rig.ReadFile(t, disks[a])
 	a.CreateResource(disks[a])
 	b.JoinResource(sick.Path)
+	rig.AwaitChecksums(a, b)
 	for _, primary := range []*rig.Node{a, b} {
 		primary.Primary()
 		l := rig.StartLoadOn(primary, "r0", image[:verifyChunk], 5*time.Millisecond)
@@ -224,20 +227,22 @@ func TestVerifyUnreadableSector(t *testing.T) {
 		operator.Tells(b, "copy-unreadable")
 		sick.Heal()
 		spoil()
+		runVerify(a, rig.VerifyDifferent, "equal, repaired")
 		runVerify(a, rig.VerifyEqual, "equal, equal")
 		l.Finish()
 	}
 	rig.EqualDisks(t, image, b, disks)
 }
 
-// TestVerifyTwoMembers: two members have no majority. At first both are reported, and a repair needs
-// --from. Afterwards the remembered digests tell the right copy.
+// TestVerifyTwoMembers: two members have no majority. Without checksums both are reported, and a repair needs --from.
+// With them, the scrub heals either copy.
 func TestVerifyTwoMembers(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
 	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	image, disks := rig.Replicate(a, b, 64*rig.MiB)
+	rig.TurnChecksumsOff(a, b)
 	l := rig.StartLoadOn(a, "r0", image[:rig.MiB], time.Millisecond)
 	rig.FlipBit(t, disks[b], 40*rig.MiB) // in a hole of the primary
 	runVerify(b, rig.VerifyDifferent, differentAt(40*rig.MiB)+", "+differentAt(40*rig.MiB))
@@ -245,19 +250,14 @@ func TestVerifyTwoMembers(t *testing.T) {
 	rig.WantSaid(b, rig.VerifyDifferent, "--from HOST", "verify", "r0", "--repair")
 	runVerify(b, rig.VerifyEqual, "repaired, repaired", "--repair", "--from=hosta")
 	runVerify(b, rig.VerifyEqual, "equal, equal")
-	rig.FlipBit(t, disks[a], 41*rig.MiB)
-	runVerify(b, rig.VerifyDifferent, differentAt(41*rig.MiB)+", equal")
-	operator.Tells(a, "copy-changed")
-	runVerify(b, rig.VerifyEqual, "repaired, equal", "--repair")
 
-	// The administrator overrules the digests without --force.
-	for i, order := range []string{"verify r0 --repair --from hosta", "invalidate r0 --full --watch --yes"} {
-		off := int64(42+i) * rig.MiB
-		rig.FlipBit(t, disks[a], off)
-		image[off] = rig.ReadFile(t, disks[a])[off]
-		runVerify(b, rig.VerifyDifferent, differentAt(off)+", equal")
-		b.Adm(strings.Fields(order)...)
-	}
+	a.Adm("set-checksums", "r0", "on")
+	rig.AwaitChecksums(a, b)
+	rig.FlipBit(t, disks[a], 41*rig.MiB)
+	runVerify(b, rig.VerifyDifferent, "repaired, equal")
+	rig.FlipBit(t, disks[b], 42*rig.MiB)
+	runVerify(b, rig.VerifyEqual, "equal, repaired", "--repair")
+	runVerify(b, rig.VerifyEqual, "equal, equal")
 	l.Finish()
 	operator.IsFine(c)
 	rig.EqualDisks(t, image, a, disks)
@@ -271,6 +271,7 @@ func TestRewindAfterRepair(t *testing.T) {
 	c := rig.NewCluster(t, 2, rig.WithArgs(rig.FastArgs...))
 	a, b := c.Nodes[0], c.Nodes[1]
 	image, disks := rig.Replicate(a, b, 8*rig.MiB)
+	rig.TurnChecksumsOff(a, b)
 	b.Adm("set-retention", "r0", "1h")
 	b.Adm("mark", "r0", "before")
 	rig.FlipBit(t, disks[b], 5*rig.MiB)
@@ -294,11 +295,11 @@ func TestRewindAfterRepair(t *testing.T) {
 
 	// A full sync also leaves the wrong content in the past, up to its start.
 	rig.FlipBit(t, disks[b], 6*rig.MiB)
-	runVerify(b, rig.VerifyDifferent, "equal, "+differentAt(6*rig.MiB))
+	runVerify(b, rig.VerifyDifferent, differentAt(6*rig.MiB)+", "+differentAt(6*rig.MiB))
 	rig.FillDevice(a, "r0", image, 0, 1)
 	rig.Settle(a, b)
 	b.Adm("mark", "r0", "found")
-	b.Adm("invalidate", "r0", "--full", "--watch")
+	b.Adm("invalidate", "r0", "--full", "--watch", "--yes")
 	a.Adm("wait-cluster")
 	rig.WantSaid(a, 1, "its recovery points before", "rewind", "r0", "--to", "found")
 	rig.EqualDisks(t, image, a, disks)
