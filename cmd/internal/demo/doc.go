@@ -1,9 +1,9 @@
 // Package demo implements `marsd demo`, which shows MARS without any setup. It runs a cluster of three nodes on
 // loopback addresses in a temporary directory, and explains each step.
 //
-// It has two lists of steps. The story (story.go) applies a cluster.yaml, and shows an automatic failover and a
-// point-in-time recovery. The tour (tour.go) shows the commands of the original MARS and their symlinks. Both end with
-// beta as the primary of r0, and with the same last line, on which scripts rely.
+// It has two lists of steps. The story (story.go) applies a cluster.yaml, and shows an automatic failover, the
+// healing of a block, and a point-in-time recovery. The tour (tour.go) shows the commands of the original MARS and their
+// symlinks. Both end with beta as the primary of r0, and with the same last line, on which scripts rely.
 //
 // # Guarantees
 //

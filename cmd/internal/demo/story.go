@@ -32,12 +32,13 @@ func (s *scenario) prepareStory() ([]step, error) {
 	if err := s.startNotifications(); err != nil {
 		return nil, err
 	}
-	s.ui.line("%s  three nodes on this machine replicate a block device, and survive two disasters", s.ui.paint(bold, "marsd demo"))
+	s.ui.line("%s  three nodes on this machine replicate a block device, and survive three disasters", s.ui.paint(bold, "marsd demo"))
 	return []step{
 		{"Describe the cluster in one file, and apply it", s.applyFile},
 		{"Kill the primary while an application writes", s.killPrimary},
 		{"Start alpha again, and read the event log", s.rejoin},
 		{"Look inside: the state of the cluster is a tree of symlinks, and each node has a copy", s.showTree},
+		{"Flip a bit on the disk of the primary", s.healFlippedBit},
 		{"Destroy the data, and recover to a point in time", s.recoverInTime},
 		{"Compare the three disks, byte by byte", s.compareDisks},
 	}, nil
