@@ -23,6 +23,12 @@ type costRow struct {
 	goals map[costFigure]float64 // as multiples of the figures of costRelease
 }
 
+// costSide describes one of the pairs of nodes that take turns.
+type costSide struct {
+	o   options
+	bin string
+}
+
 func costRows() []costRow {
 	type goals = map[costFigure]float64
 	const primary, secondary, third = 0.7, 0.45, 0.33
@@ -71,7 +77,8 @@ func costTables(ctx context.Context, o options, bin string, rep *report) error {
 				continue
 			}
 		}
-		rounds, err := row.measureRounds(ctx, own, programs)
+		sides := lists.Map(programs, func(bin string) costSide { return costSide{own, bin} })
+		rounds, err := row.measureRounds(ctx, own, sides)
 		if err != nil {
 			return fmt.Errorf("%s: %w", row.name, err)
 		}
@@ -96,13 +103,13 @@ func otherPrograms(o options, rows, version string) (string, error) {
 
 // measureRounds measures all rounds of the row. Cold reads get new nodes in each round, because marsd remembers the
 // places that were read, and does not take them for cold again.
-func (r costRow) measureRounds(ctx context.Context, o options, programs []string) ([]costRound, error) {
+func (r costRow) measureRounds(ctx context.Context, o options, sides []costSide) ([]costRound, error) {
 	if !r.cold {
-		return r.alternate(ctx, o, programs, 0, o.costRounds)
+		return r.alternate(ctx, sides, 0, o.costRounds)
 	}
 	var rounds []costRound
 	for round := range o.costRounds {
-		measured, err := r.alternate(ctx, o, programs, round, round+1)
+		measured, err := r.alternate(ctx, sides, round, round+1)
 		if err != nil {
 			return nil, err
 		}
@@ -111,18 +118,20 @@ func (r costRow) measureRounds(ctx context.Context, o options, programs []string
 	return rounds, nil
 }
 
-// alternate starts a pair of nodes for each directory of programs, ours first, and lets the pairs take turns from round
+// alternate starts a pair of nodes for each side, ours first, and lets the pairs take turns from round
 // first to the one before end.
-func (r costRow) alternate(ctx context.Context, o options, programs []string, first, end int) ([]costRound, error) {
+func (r costRow) alternate(ctx context.Context, sides []costSide, first, end int) ([]costRound, error) {
 	var pairs []*costPair
-	for _, bin := range programs {
-		pair, err := startCostPair(ctx, o, bin)
+	for i, side := range sides {
+		if i > 0 {
+			side.o.profile = "" // another version is built without profiles
+		}
+		pair, err := startCostPair(ctx, side.o, side.bin)
 		if err != nil {
 			return nil, err
 		}
 		defer pair.close()
 		pairs = append(pairs, pair)
-		o.profile = "" // the other version is built without profiles
 	}
 
 	var rounds []costRound

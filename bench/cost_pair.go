@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -73,13 +75,15 @@ func (p *costPair) prepareCache(row costRow) error {
 	return err
 }
 
-// coldShare is the part of the device that cold reads cover at most, so that few of them find what was read ahead.
+// coldShare is the part of the device that cold random reads cover at most, so that few of them find what was read ahead.
 const coldShare = 8
 
 // fioArgs returns the options of fio for a row.
 func (p *costPair) fioArgs(row costRow) []string {
 	length := "--time_based"
 	switch {
+	case row.cold && row.seq:
+		length = fmt.Sprint("--io_size=", p.o.size)
 	case row.cold:
 		length = fmt.Sprint("--io_size=", p.o.size/coldShare)
 	case row.tmpfs:
@@ -93,6 +97,7 @@ func (p *costPair) fioArgs(row costRow) []string {
 // run lets fio run a row, and counts until both disks have everything.
 func (p *costPair) run(ctx context.Context, row costRow) (costSample, error) {
 	primaryBefore, secondaryBefore := cpu(p.primary.proc.Pid), cpu(p.secondary.proc.Pid)
+	ioBefore := processIO(p.primary.proc.Pid)
 	r, err := fio(ctx, p.fioArgs(row))
 	if err != nil {
 		return nil, err
@@ -111,7 +116,24 @@ func (p *costPair) run(ctx context.Context, row costRow) (costSample, error) {
 		sample[secondaryTime] = (cpu(p.secondary.proc.Pid) - secondaryBefore) / gigabytes
 	}
 	sample[primaryTime] = (cpu(p.primary.proc.Pid) - primaryBefore) / gigabytes
+	for figure, total := range processIO(p.primary.proc.Pid) {
+		sample[figure] = (total - ioBefore[figure]) / float64(r.bytes/row.block)
+	}
 	return sample, nil
+}
+
+// processIO returns the I/O of a process since its start; nothing if the kernel does not count it.
+func processIO(pid int) costSample {
+	names := map[string]costFigure{"syscr": readCalls, "syscw": writeCalls, "read_bytes": readBytes, "write_bytes": writtenBytes}
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	totals := costSample{}
+	for line := range strings.Lines(string(text)) {
+		name, number, _ := strings.Cut(strings.TrimSpace(line), ": ")
+		if figure, isWanted := names[name]; isWanted {
+			totals[figure], _ = strconv.ParseFloat(number, 64)
+		}
+	}
+	return totals
 }
 
 // awaitDisks waits until both disks have all writes. It polls links, because marsadm would take the processors away.

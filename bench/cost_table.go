@@ -12,6 +12,12 @@ const (
 	secondaryTime  costFigure = "secondary, CPU s/GB"
 	p99Request     costFigure = "p99, ms"
 	longestRequest costFigure = "longest, ms"
+
+	// The I/O of the primary for each request of the client, until both disks have everything.
+	readCalls    costFigure = "read calls"
+	writeCalls   costFigure = "write calls"
+	readBytes    costFigure = "bytes read from storage"
+	writtenBytes costFigure = "bytes written to storage"
 )
 
 // isCost reports whether less is better.

@@ -16,37 +16,42 @@ import (
 const databaseSize = 640 << 20
 
 // databaseTable runs pgbench on marsd, with and without a replica, and on nbdkit. They take turns.
-func databaseTable(ctx context.Context, o options, bin string, rep *report) (err error) {
+func databaseTable(ctx context.Context, o options, bin string, rep *report) error {
 	if !o.rows.MatchString("pgbench") {
 		return nil
 	}
-	o.size = databaseSize
-	var sources []rateSource
-	for _, st := range []starter{starters(bin)[0], withReplica(bin, true), starters(bin)[1]} {
-		own := o
-		if own.dir, err = os.MkdirTemp(o.dir, "pgbench-"); err != nil {
-			return err
-		}
-		defer os.RemoveAll(own.dir)
-		s, err := st.start(ctx, own, own.dir)
-		if err != nil {
-			return err
-		}
-		defer s.stop()
-		db, err := startDatabase(ctx, s)
-		if err != nil {
-			return err
-		}
-		defer db.stop()
-		sources = append(sources, db.transactions(o))
-	}
-	rates, err := inTurns(ctx, o.rounds, sources...)
+	rates, err := pgbenchInTurns(ctx, o, starters(bin)[0], withReplica(bin, true), starters(bin)[1])
 	if err != nil {
 		return err
 	}
 	rep.add(&table{Title: "pgbench on ext4, a loop device and nbdfuse", Head: []string{"transactions/s", "marsd", "nbdkit", "ratio", "goal"},
 		Rows: [][]string{comparedRow("alone", rates[0], rates[2], "1.0"), comparedRow("with a replica on tmpfs", rates[1], rates[2], "0.9")}})
 	return nil
+}
+
+// pgbenchInTurns returns the transactions per second of each server in each round.
+func pgbenchInTurns(ctx context.Context, o options, servers ...starter) (_ [][]float64, err error) {
+	o.size = databaseSize
+	var sources []rateSource
+	for _, st := range servers {
+		own := o
+		if own.dir, err = os.MkdirTemp(o.dir, "pgbench-"); err != nil {
+			return nil, err
+		}
+		defer os.RemoveAll(own.dir)
+		s, err := st.start(ctx, own, own.dir)
+		if err != nil {
+			return nil, err
+		}
+		defer s.stop()
+		db, err := startDatabase(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		defer db.stop()
+		sources = append(sources, db.transactions(o))
+	}
+	return inTurns(ctx, o.rounds, sources...)
 }
 
 // database is PostgreSQL with the tables of pgbench, on ext4 on the device of a server. It needs root.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -84,7 +85,10 @@ func newPair(ctx context.Context, o options, bin string, args ...string) (p *pai
 			return nil, err
 		}
 	}
-	return p, b.view(ctx, "is-consistent", "1")
+	if err := b.view(ctx, "is-consistent", "1"); err != nil {
+		return p, err
+	}
+	return p, errors.Join(p.a.prepareChecksums(ctx, o.checksums), b.prepareChecksums(ctx, o.checksums))
 }
 
 func (p *pair) stop() {

@@ -30,9 +30,9 @@ func main() {
 	flag.StringVar(&o.costBase, "cost-base", costRelease,
 		"commit, or directory with marsd and marsadm, that the cost rows compare with, or "+noCostBase)
 	flag.StringVar(&o.commitsBase, "commits-base", commitsRelease, "commit, or directory with marsd and marsadm, that the commits rows compare with")
-	flag.Int64Var(&o.costSize, "cost-size", 512<<20, "device size of the cost rows, in bytes; a multiple of 1 MiB")
-	flag.DurationVar(&o.costTime, "cost-time", 3*time.Second, "time of one load of the cost rows")
-	flag.IntVar(&o.costRounds, "cost-rounds", 6, "rounds of the cost rows")
+	flag.Int64Var(&o.costSize, "cost-size", 512<<20, "device size of the cost and checksums rows, in bytes; a multiple of 1 MiB")
+	flag.DurationVar(&o.costTime, "cost-time", 3*time.Second, "time of one load of the cost and checksums rows")
+	flag.IntVar(&o.costRounds, "cost-rounds", 6, "rounds of the cost and checksums rows")
 	flag.DurationVar(&o.distanceTime, "distance-time", 25*time.Second, "the distance rows copy as much as their WAN carries in this time")
 	flag.Int64Var(&o.distanceMbit, "distance-mbit", 100, "Mbit/s of the rows distance-scattered, -rejoin, -rewind and -move")
 	flag.StringVar(&o.distanceTCP, "distance-tcp", "cubic", "congestion control of the distance rows, which need root")
@@ -48,6 +48,7 @@ func main() {
 	flag.IntVar(&o.autoResources, "auto-resources", 200, "resources of the rows auto-takeover-many and auto-idle")
 	flag.StringVar(&o.quietBase, "quiet-base", quietRelease, "commit, or directory with marsd and marsadm, that the quiet rows compare with")
 	flag.IntVar(&o.quietRounds, "quiet-rounds", 1, "rounds of the quiet rows")
+	flag.BoolVar(&o.checksums, "checksums", true, "the resources have block checksums, as by default; the checksums rows measure both settings")
 	flag.StringVar(&o.programs, "programs", "", "directory with the marsd and marsadm to measure (default: they are built)")
 	flag.StringVar(&o.json, "json", "", "file for all figures of all rounds")
 	flag.StringVar(&o.profile, "profile", "", "directory for CPU, mutex, block and allocation profiles of marsd, one set per row")
@@ -108,6 +109,8 @@ type options struct {
 	autoResources int
 	programs      string
 	marsdArgs     []string // of the primary
+	replicaArgs   []string
+	checksums     bool
 
 	commitsBase string // the version beside which synchronous commits are measured
 
@@ -163,13 +166,14 @@ func run(ctx context.Context, o options) error {
 		}
 	}
 	rep := &report{Machine: machine(), Rounds: o.rounds, Time: o.runtime.String(), Size: o.size}
-	fmt.Printf("%d rounds of %v, device %d MiB, %s\n", o.rounds, o.runtime, o.size>>20, rep.Machine)
+	fmt.Printf("%d rounds of %v, device %d MiB, checksums %s, %s\n", o.rounds, o.runtime, o.size>>20, onOrOff(o.checksums), rep.Machine)
 	fmt.Printf("other servers: IOPS: marsd's multiple of it, median (smallest..largest) of the rounds\n\n")
 	for _, step := range []func() error{
 		func() error { return userTable(ctx, o, bin, rep) },
 		func() error { return serverTable(ctx, o, bin, rep) },
 		func() error { return sustainedTables(ctx, o, bin, rep) },
 		func() error { return costTables(ctx, o, bin, rep) },
+		func() error { return checksumsTable(ctx, o, bin, rep) },
 		func() error { return flushTable(ctx, o, bin, rep) },
 		func() error { return databaseTable(ctx, o, bin, rep) },
 		func() error { return commitsTable(ctx, o, bin, rep) },

@@ -141,11 +141,15 @@ func startNode(ctx context.Context, o options, bin, dir string) (*marsNode, erro
 	if err := os.Link(disk, n.disk); err != nil {
 		return nil, err
 	}
-	n.server.disk, n.Args = disk, o.marsdArgs
+	n.server.disk = disk
+	n.setArgs(ctx, o.marsdArgs)
 	if o.profile != "" {
 		n.pprof = filepath.Join(dir, "pprof")
 	}
-	return n, n.create(ctx)
+	if err := n.create(ctx); err != nil {
+		return n, err
+	}
+	return n, n.prepareChecksums(ctx, o.checksums)
 }
 
 // create creates a cluster of one node with one resource on its disk.
@@ -187,7 +191,7 @@ func (n *marsNode) follow(ctx context.Context, primary *marsNode) (err error) {
 // replicaDir returns the directory for the replica of a primary whose own files are in dir.
 func (o options) replicaDir(dir string) string {
 	if o.replicaApart {
-		return filepath.Join(o.tmpfs, fmt.Sprintf("mars-bench-%d", os.Getpid()))
+		return filepath.Join(o.tmpfs, fmt.Sprintf("mars-bench-%d-%s", os.Getpid(), filepath.Base(dir)))
 	}
 	return filepath.Join(dir, "replica")
 }
@@ -206,10 +210,16 @@ func startPairNodes(ctx context.Context, o options, bin, dir string) (a, b *mars
 		b.pprof = filepath.Join(replicaDir, "pprof")
 	}
 	if err == nil {
+		b.setArgs(ctx, o.replicaArgs)
 		err = b.follow(ctx, a)
 	}
 	if err != nil {
 		a.stop()
+		return nil, nil, err
+	}
+	if err := b.prepareChecksums(ctx, o.checksums); err != nil {
+		a.stop()
+		b.stop()
 		return nil, nil, err
 	}
 	a.settle = func(ctx context.Context) error {

@@ -32,7 +32,7 @@ func verifyTable(ctx context.Context, o options, bin string, rep *report) error 
 		args   []string
 	}{
 		{"equal", func() error { return nil }, nil},
-		{"1 % different, with --repair", func() error { return spoil(p.b.disk, o.syncSize) }, []string{"--repair"}},
+		{"1 % different, with --repair", func() error { return spoil(p.b.disk, o.syncSize) }, []string{"--repair", "--from=nodea"}},
 	} {
 		var ours, plain, ratio, wire []float64
 		for range max(1, min(3, o.rounds)) {
