@@ -28,8 +28,8 @@ var elsewhere = map[string]string{
 	"notify-failing":      "e2e TestAdviceNotifyFailing",
 	"target-differs":      "e2e TestAdviceTargetDiffers",
 	"target-unshared":     "status/target-directories.txt", // only status shows it
-	"copy-changed":        "e2e TestAdviceVerify",
-	"content-changed":     "e2e TestAdviceVerify",
+	"copy-changed":        "e2e TestAdviceScrubChecksums",
+	"content-changed":     "e2e TestAdviceScrubChecksums",
 	"mark-not-kept":       "e2e TestAdvicePITR",
 	"former-device-open":  "e2e TestDeleteUnderClient",
 	"create-unfinished":   "why/create-unfinished.txt", // of a second resource
