@@ -3,6 +3,7 @@ package status
 import (
 	"time"
 
+	"mars/cluster/model/buildtag"
 	"mars/cluster/model/elapsed"
 	"mars/internal/format/schema"
 	"mars/logfile"
@@ -51,6 +52,28 @@ func (c *Context) WriteAge(at logfile.Position) (age time.Duration, known bool) 
 		return most, true
 	}
 	return least, true
+}
+
+// lackedAge is WriteAge for the position up to which a member has the logs ("fetch"), or has replayed them ("replay"). A
+// node without the logs takes it from the primary.
+func (c *Context) lackedAge(host, what string, at logfile.Position) (age time.Duration, known bool) {
+	if age, known := c.WriteAge(at); known {
+		return age, true
+	}
+	primary := c.Designated()
+	lacked := schema.Lagging.Of(c.Resource(), primary).Get(c.Tree)[host]
+	since := lacked.OnDisk
+	if what == "fetch" {
+		since = lacked.InLogs
+	}
+	if since != 0 {
+		return c.Age(since), true
+	}
+	publishes := !IsMember(c.Tree, c.Res, c.Node) && buildtag.AllHave(c.Tree, buildtag.Level08, primary)
+	if newest := c.StampOf(primary, "fetch"); publishes && newest != 0 { // the write is too recent to be published
+		return c.Age(newest), true
+	}
+	return 0, false
 }
 
 // writtenAt returns the stamp of the first record from a position on. If the logs of this machine end before it, exact
@@ -139,7 +162,7 @@ func (c *Context) loggedLag(host, what string) (seconds float64, known bool) {
 		if rest == 0 {
 			return c.longestSilence(p, host)
 		}
-		if age, ok := c.WriteAge(positionIn(nr, off)); ok {
+		if age, ok := c.lackedAge(host, what, positionIn(nr, off)); ok {
 			return age.Seconds(), true
 		}
 	}

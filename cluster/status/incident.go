@@ -23,6 +23,8 @@ type Incident struct {
 	Effect  string   `json:"effect"`
 	Command string   `json:"command"`
 
+	Down []string `json:"-"` // the resources that Text calls down
+
 	on       string // the nodes to type Command on; empty: any
 	problems []int  // indexes in Summary.Problems
 }

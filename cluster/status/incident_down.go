@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"mars/cluster/model/loss"
 	"mars/cluster/model/pool"
 	"mars/internal/format/schema"
 	"mars/internal/format/wording"
@@ -53,11 +54,12 @@ func (x incidentFinder) down() *Incident {
 		in.Effect = x.effectWithoutRoles(in)
 		return in
 	}
+	in.Down = roles.down
 	in.Text = subject(roles.down, " is", " are") + " down: " + in.Text
 	in.Level = max(severityOf(in.Level), roles.worst).String()
 	effects := roles.exceptions()
 	if len(roles.manual) > 0 {
-		in.Loss = roles.lossText(silence)
+		in.Loss = roles.lossText()
 		effects = slices.Insert(effects, 0, x.adviseFailover(in))
 	} else if len(roles.automatic) == len(roles.down) {
 		in.Command, in.on = "marsadm status --watch", ""
@@ -155,6 +157,7 @@ type lostRoles struct {
 	bytes               int64
 	span                time.Duration // the longest one
 	spanUnknown         bool
+	unseen              time.Duration // the longest Unseen of an estimate, or loss.Unknown
 }
 
 func (x incidentFinder) lostRoles(nodes []string) (l lostRoles) {
@@ -197,6 +200,7 @@ func (l *lostRoles) whosePrimary(nodes []string) string {
 
 // addLoss adds the log that the best copy of a resource is known to lack.
 func (l *lostRoles) addLoss(c *Context, primary string) {
+	l.addUnseen(c.EstimateLoss(primary, 0, 0).Unseen, c.Silence(primary))
 	switch best, _ := (safetyCheck{c}).bestStandby(primary, c.Copies(), pool.Sound); {
 	case best.host == "" || c.is(schema.HasEmergency, primary) || c.history().HasUnlogged(primary, best.host):
 		l.unmeasured = append(l.unmeasured, c.Res)
@@ -207,7 +211,16 @@ func (l *lostRoles) addLoss(c *Context, primary string) {
 	}
 }
 
-func (l *lostRoles) lossText(silence time.Duration) string {
+// addUnseen counts at least the silence, because even a stopped primary can have been started behind a failed network.
+func (l *lostRoles) addUnseen(unseen, silence time.Duration) {
+	if unseen == loss.Unknown || l.unseen == loss.Unknown {
+		l.unseen = loss.Unknown
+		return
+	}
+	l.unseen = max(l.unseen, unseen, silence)
+}
+
+func (l *lostRoles) lossText() string {
 	var known []string
 	if l.bytes > 0 {
 		amount := wording.SizeText(l.bytes)
@@ -219,7 +232,11 @@ func (l *lostRoles) lossText(silence time.Duration) string {
 	if len(l.unmeasured) > 0 {
 		known = append(known, "an unknown amount of "+wording.Names(l.unmeasured, maxNamed))
 	}
-	return fmt.Sprintf("%s; writes since about %s ago are unknown here", cmp.Or(strings.Join(known, "; "), "none known"), wording.AgeText(silence.Seconds()))
+	text := cmp.Or(strings.Join(known, "; "), "none known")
+	if l.unseen == loss.Unknown {
+		return text + "; further writes of any age are unknown here"
+	}
+	return fmt.Sprintf("%s; writes since about %s ago are unknown here", text, wording.AgeText(l.unseen.Seconds()))
 }
 
 // exceptions describes the resources that need no failover command, or for which it is not enough.

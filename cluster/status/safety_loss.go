@@ -163,7 +163,7 @@ func (c safetyCheck) lossAt(s standby, primary string) Fact {
 		f = fact(FactGood, wording.SizeText(s.lacks), "the best copy, on "+s.host+", lacks "+wording.SizeText(s.lacks)+" of the log of "+primary)
 		limits := c.ResourceLimits()
 		level := limits.Rest.Rising(float64(s.lacks))
-		if age, known := c.WriteAge(s.end); known {
+		if age, known := c.lackedAge(s.host, "fetch", s.end); known {
 			f.Seconds = wording.Seconds(age)
 			f.Text, f.Detail = LossText(s.lacks, f.Seconds), f.Detail+", written in the last "+lossSpan(*f.Seconds)
 			level = max(level, limits.Lag.Rising(age.Seconds()-c.batchDelay(s.host)))

@@ -40,6 +40,9 @@ func startWeb(ctx context.Context, s *settings.Settings, node *cluster.Node, up 
 			Events:       events.Follow().Next,
 			Measurements: events.Follow(web.MeasurementFilter(time.Now())).Next,
 			Risk:         risk,
+			RestorePoints: func(resource string, own timeline.Timeline) []timeline.RestorePoint {
+				return status.RestorePoints(node.Tree(), symlinktree.Resource(resource), own)
+			},
 			Timeline: func(resource string) (timeline.Timeline, error) {
 				return snapshot.ReadTimeline(s.Node.FS, filepath.Join(s.Node.Root,
 					schema.MemberLocalDir.Of(symlinktree.Resource(resource), s.Node.Node).Path))

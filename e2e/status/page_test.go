@@ -161,7 +161,7 @@ func TestPageOfTwoSites(t *testing.T) {
 
 	far.Kill()
 	rig.WriteAt(t, a, 0, 'a')
-	b.Shows("1 down, 1 degraded", "r1 down", "r0 degraded", "Data at risk r0: up to", "RPO target: 3.0 s", "missed")
+	b.Shows("1 down, 1 degraded", "r1 down", "r0 degraded", "Data at risk, last hour r0: up to", "RPO target: 3.0 s", "missed")
 	const signColour = `getComputedStyle(document.querySelector("#resources .sign.%s")).backgroundColor`
 	if colour := b.Eval(fmt.Sprintf(signColour, "down")); colour == b.Eval(fmt.Sprintf(signColour, "degraded")) {
 		t.Errorf("down and degraded have the same colour %s", colour)
@@ -173,7 +173,7 @@ func TestPageOfTwoSites(t *testing.T) {
 
 	a.Failover("", "r1", "--force")
 	b.Open("http://" + c.Addr + rig.WebPort + "/")
-	b.Shows("2 degraded", "forced failover from hostb to hosta", "Data at risk r0: up to")
+	b.Shows("2 degraded", "forced failover from hostb to hosta", "Data at risk, last hour r0: up to")
 	for name, width := range map[string]int{"sites-failover": 1280, "sites-failover-phone": 360} {
 		b.Size(width, 2400, "dark")
 		b.WantAllVisible(width)

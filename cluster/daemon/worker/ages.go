@@ -22,6 +22,7 @@ type logAges struct {
 	peers   *peers.Set
 	log     atomic.Pointer[elapsed.Log] // nil: this node has no position in the logs
 	saveDue time.Time                   // when the worker is woken to save them
+	lagDue  time.Time                   // when it is woken to publish a lag
 }
 
 // noteLogEnd notes how far the logs have come, so that records have an age in real time.
@@ -48,6 +49,9 @@ func (a *logAges) noteLogEnd(s *symlinktree.Snapshot, f plan.Facts) {
 	ages.Note(end, newest)
 	ages.Forget(oldestPosition(h, symlinktree.Members(s, a.Res)))
 	a.log.Store(ages)
+	if f.Mode == plan.ModeLogging {
+		a.publishLagging(s, h, ages, end)
+	}
 	switch again, err := ages.Save(); {
 	case err != nil:
 		a.Log.Debug("cannot write the ages of records", logkey.Err, err) // marsadm then falls back to the stamps of the records

@@ -29,7 +29,7 @@ func IsProgress(at schema.Place, e symlinktree.Entry) bool {
 		return false
 	}
 	switch at.Row {
-	case schema.Version.Row, schema.Replay.Row, schema.Fetched.Row, schema.Batching.Row:
+	case schema.Version.Row, schema.Replay.Row, schema.Fetched.Row, schema.Lagging.Row, schema.Batching.Row:
 		return true
 	case schema.OpsRate.Row, schema.AmountRate.Row, schema.Backlog.Row, schema.InFlight.Row, schema.SyncWaiting.Row:
 		return true

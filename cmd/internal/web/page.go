@@ -22,8 +22,10 @@ type PageSource struct {
 	Summary func(resources ...string) (*status.Summary, error)
 	// Trend returns the recorded history. It is called at most once a second.
 	Trend func() (*trend.Trend, error)
-	// Timeline returns the recovery window of a resource on this node. If it is nil, the page shows none.
+	// Timeline returns the recovery window of a resource on this node. It can be nil.
 	Timeline func(resource string) (timeline.Timeline, error)
+	// RestorePoints returns the named restore points of a resource, together with those of its Timeline. It can be nil.
+	RestorePoints func(resource string, own timeline.Timeline) []timeline.RestorePoint
 	// Events and Measurements return what is new in the event log since their last call. They are called at most once a
 	// second, and can be nil.
 	Events, Measurements func() ([]eventlog.Event, error)
@@ -109,9 +111,8 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 	if resource != "" {
 		v.Charts = newCharts(t, only, until)
 		v.Risks = p.riskCharts(ctx, sum, now)
-		if v.known() && p.src.Timeline != nil {
-			line, _ := p.src.Timeline(resource) // marsd reports damage as a problem
-			v.Past = newPITR(resource, line, now)
+		if v.known() {
+			v.Past = newPITR(p.recoverySource(sum.Resources[0], now))
 		}
 		return v, nil
 	}
@@ -125,6 +126,17 @@ func (p *page) makeView(ctx context.Context, resource string) (*view, error) {
 	v.Charts, v.Risks = p.charts.list, p.charts.risks
 	p.recent.add(v)
 	return v, nil
+}
+
+func (p *page) recoverySource(r status.ResourceSummary, now time.Time) recoverySource {
+	src := recoverySource{ResourceSummary: r, node: p.src.Node, now: now}
+	if p.src.Timeline != nil {
+		src.own, _ = p.src.Timeline(r.Resource) // marsd reports damage as a problem
+	}
+	if p.src.RestorePoints != nil {
+		src.marks = p.src.RestorePoints(r.Resource, src.own)
+	}
+	return src
 }
 
 // serve answers with the page of the cluster, or of the resource in ?resource=NAME.

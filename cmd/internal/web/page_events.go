@@ -46,8 +46,30 @@ func (t *eventTail) read() ([]eventlog.Event, error) {
 	}
 	eventlog.Sort(t.events)
 	t.events = slices.Clone(t.events[max(0, len(t.events)-keptEvents):])
-	t.folded = eventlog.Fold(t.events)
+	t.folded = eventlog.Fold(withoutCopies(t.events))
 	return t.folded, err
+}
+
+// withoutCopies leaves out the events in which a further node notices the begin or the end of a problem.
+func withoutCopies(events []eventlog.Event) (out []eventlog.Event) {
+	type subject struct{ condition, host, resource string }
+	last := make(map[subject]eventlog.Kind)
+	for _, e := range events {
+		isNew := e.Condition == ""
+		resources := e.Resources
+		if len(resources) == 0 {
+			resources = []string{""}
+		}
+		for _, r := range resources {
+			about := subject{e.Condition, e.Host, r}
+			isNew = isNew || last[about] != e.Kind
+			last[about] = e.Kind
+		}
+		if isNew {
+			out = append(out, e)
+		}
+	}
+	return out
 }
 
 // public returns what anybody may see of an event. The page has no password, so it never holds users or arguments.
@@ -65,15 +87,21 @@ func (p *page) addEvents(ctx context.Context, v *view, resource string, now time
 	}
 }
 
+// failoverStays is for how long the last failover stays in the list, whatever follows it.
+const failoverStays = 24 * time.Hour
+
 // newEvents lists the last events, the newest first.
 func newEvents(list []eventlog.Event, resource string, now time.Time) (out []event) {
+	hasFailover := false
 	for _, e := range slices.Backward(list) {
-		if len(out) == lastEvents {
+		isFull := len(out) >= lastEvents
+		if isFull && (hasFailover || now.Sub(e.Time) > failoverStays) {
 			break
 		}
-		if resource != "" && !e.Concerns(resource) {
+		if (resource != "" && !e.Concerns(resource)) || (isFull && e.Kind != eventlog.Failover) {
 			continue
 		}
+		hasFailover = hasFailover || e.Kind == eventlog.Failover
 		form := "15:04:05"
 		if now.Sub(e.Time) > 12*time.Hour {
 			form = "Jan 2, 15:04"

@@ -2,6 +2,7 @@ package web
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -66,5 +67,21 @@ func TestPageWithUnreadableEvents(t *testing.T) {
 	text := words(pageWith(t, "/", func(src *PageSource) { src.Events, src.Measurements = unreadable, unreadable }))
 	if !strings.Contains(text, "2 resources on 1 node") || !strings.Contains(text, "The event log cannot be read.") {
 		t.Errorf("the page shows %s", text)
+	}
+}
+
+// Neither the copies of a problem nor later events push a failover out of the list.
+func TestFailoverStaysInEvents(t *testing.T) {
+	now := time.Now()
+	events := []eventlog.Event{{Kind: eventlog.Failover, Time: now.Add(-time.Hour), Text: "failover"}}
+	for i := range 2 * lastEvents {
+		at := now.Add(time.Duration(i-2*lastEvents) * time.Minute)
+		events = append(events, eventlog.Event{Kind: eventlog.Problem, Condition: "silent", Node: fmt.Sprint(i), Time: at, Text: "problem"})
+	}
+	if shown := newEvents(withoutCopies(events), "", now); len(shown) != 2 {
+		t.Errorf("one problem and one failover give %+v", shown)
+	}
+	if shown := newEvents(events, "", now); len(shown) != lastEvents+1 || shown[lastEvents].Text != "failover" {
+		t.Errorf("many later events give %+v", shown)
 	}
 }

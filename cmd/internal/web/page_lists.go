@@ -100,11 +100,11 @@ func deviceTable(sum *status.Summary) *table {
 // maxSnapshots limits the snapshots on a page of several resources.
 const maxSnapshots = 100
 
-var snapshotRestorePoints = map[string]badge{"ended": warning, "unknown": unknown}
+var snapshotBadges = map[string]badge{"ended": warning, "unknown": unknown}
 
 // snapshotTable lists the snapshots, the newest first.
 func snapshotTable(sum *status.Summary) *table {
-	t := newTable("Snapshots", "Resource", "Snapshot", "Node", "Taken", "Space", "State")
+	t := newTable("Snapshots", "Resource", "Snapshot", "Node", "Taken", "Space", "State", "To use it on that node")
 	var list []status.SnapshotReport
 	for _, r := range sum.Resources {
 		list = append(list, r.Snapshots...)
@@ -124,9 +124,17 @@ func snapshotTable(sum *status.Summary) *table {
 		}
 		t.add(rowOf(s.Resource, ""), cell{Text: s.Name, Note: strings.Join(kinds, ", ")}, plain(s.Host),
 			plain(s.Exact.Local().Format("2006-01-02 15:04")), plain(wording.SizeText(s.UsedBytes)),
-			cell{Text: s.State, Note: s.Problem, Badge: snapshotRestorePoints[s.State]})
+			cell{Text: s.State, Note: s.Problem, Badge: snapshotBadges[s.State]}, snapshotAccess(s))
 	}
 	return t
+}
+
+// snapshotAccess tells how a snapshot is read, and how the resource is rolled back to it.
+func snapshotAccess(s status.SnapshotReport) cell {
+	if s.State == "ended" {
+		return plain("marsadm snapshot-delete " + s.Resource + " " + s.Name)
+	}
+	return cell{Text: cmp.Or(s.Device, s.URI), Note: "to roll back, on the primary: marsadm rewind " + s.Resource + " --to " + s.Name}
 }
 
 func drillTable(sum *status.Summary) *table {

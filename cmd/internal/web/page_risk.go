@@ -82,10 +82,11 @@ func (p *page) riskCharts(ctx context.Context, sum *status.Summary, now time.Tim
 			day = append(day, riskCurve{r.Resource, period.Steps(riskSteps), targets[len(targets)-1], period.From, period.Until})
 		}
 	}
-	for _, curves := range [][]riskCurve{hour, day} {
-		if len(curves) > 0 {
-			charts = append(charts, newRiskChart(curves, now))
-		}
+	if len(hour) > 0 {
+		charts = append(charts, newRiskChart("Data at risk, last hour", hour, now))
+	}
+	if len(day) > 0 {
+		charts = append(charts, newRiskChart("Data at risk, last day", day, now))
 	}
 	return charts
 }
@@ -117,14 +118,28 @@ func (c riskCurve) badness() (missed, peak float64) {
 	return missed, peak
 }
 
-// newRiskChart draws the worst of the curves.
-func newRiskChart(curves []riskCurve, now time.Time) riskChart {
-	c := slices.MaxFunc(curves, func(a, b riskCurve) int {
+// missesNow reports whether the newest known step has missed the target.
+func (c riskCurve) missesNow() bool {
+	for _, s := range slices.Backward(c.steps) {
+		if s.Known || s.Outside {
+			return s.Outside
+		}
+	}
+	return false
+}
+
+// newRiskChart draws the worst of the curves. A present miss is worse than any earlier one.
+func newRiskChart(title string, curves []riskCurve, now time.Time) riskChart {
+	candidates := lists.Filter(curves, riskCurve.missesNow)
+	if len(candidates) == 0 {
+		candidates = curves
+	}
+	c := slices.MaxFunc(candidates, func(a, b riskCurve) int {
 		missedA, peakA := a.badness()
 		missedB, peakB := b.badness()
 		return cmp.Or(cmp.Compare(missedA, missedB), cmp.Compare(peakA, peakB))
 	})
-	chart := riskChart{RPOChart: trend.NewRPOChart(c.steps, c.target), Title: "Data at risk", Detail: "none",
+	chart := riskChart{RPOChart: trend.NewRPOChart(c.steps, c.target), Title: title, Detail: "none",
 		Label: "RPO target: no flushed write", From: c.from.Local().Format("15:04"), Until: c.until.Local().Format("15:04")}
 	if now.Sub(c.from) > 12*time.Hour {
 		chart.From = c.from.Local().Format("Jan 2, 15:04")
@@ -136,6 +151,8 @@ func newRiskChart(curves []riskCurve, now time.Time) riskChart {
 		chart.Detail = "up to " + wording.AgeText(math.Ceil(chart.Peak.Seconds()))
 	} else if chart.Outside != "" {
 		chart.Detail = "at times without a reachable copy"
+	} else if chart.Unknown != "" {
+		chart.Detail = "none known"
 	}
 	chart.Detail = status.Printable(c.resource) + ": " + chart.Detail
 	if len(curves) > 1 {

@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"mars/cluster/status/trend"
+	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/linux"
 	"mars/internal/sys/vfs"
+	"mars/symlinktree"
 )
 
 // The page of the cluster draws the resource that has missed its target, although another one had more at risk.
@@ -20,13 +22,24 @@ func TestRiskOfTheLastHour(t *testing.T) {
 		recent.Add(resource, then, then, trend.RPOSample{Known: true, Target: s.Target})
 	}
 	for path, want := range map[string]string{
-		"/":             "Data at risk r1: up to 20 s; the worst of 2 resources RPO target: 10 s",
-		"/?resource=r0": "Data at risk r0: up to 50 s RPO target: 5 min",
+		"/":             "Data at risk, last hour r1: up to 20 s; the worst of 2 resources RPO target: 10 s",
+		"/?resource=r0": "Data at risk, last hour r0: up to 50 s RPO target: 5 min",
 	} {
 		text := words(pageWith(t, path, func(src *PageSource) { src.Risk = recent }))
 		if !strings.Contains(text, want) || strings.Contains(text, "missed") != (path == "/") {
 			t.Errorf("%s shows %s\nwant %s", path, text, want)
 		}
+	}
+}
+
+func TestPresentMissIsDrawn(t *testing.T) {
+	missed, met := trend.RPOStep{Known: true, Outside: true, Peak: time.Minute}, trend.RPOStep{Known: true}
+	curves := []riskCurve{
+		{resource: "earlier", steps: []trend.RPOStep{missed, missed, met, {}}},
+		{resource: "present", steps: []trend.RPOStep{met, met, missed, {}}},
+	}
+	if chart := newRiskChart("", curves, time.Now()); !strings.HasPrefix(chart.Detail, "present") {
+		t.Errorf("the chart shows %s", chart.Detail)
 	}
 }
 
@@ -73,6 +86,21 @@ func TestRiskOfTrees(t *testing.T) {
 		got.LogBytes = 0
 		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
+		}
+	}
+}
+
+// A node without the logs takes the lag of a member from the primary, and not from the age of its last progress.
+func TestLagOnNodeWithoutCopy(t *testing.T) {
+	links := healthyLinks(t, "r0") + ofR0("data-hostc -> -") + holds("hostb", 2)
+	now := contextOn("hostc", links).Now
+	lacked := schema.LackedWrites{InLogs: now - symlinktree.Stamp(4*time.Second), OnDisk: now - symlinktree.Stamp(9*time.Second)}
+	path, value := schema.Lagging.Of("r0", "hosta").To(schema.LaggingMembers{"hostb": lacked})
+	c := contextOn("hostc", links+path+" -> "+value+"\n")
+	c.Res = "r0"
+	for what, want := range map[string]float64{"fetch": 4, "replay": 9} {
+		if got, known := c.Lag("hostb", what); got != want || !known {
+			t.Errorf("the lag of %s is %v s (known: %v), want %v", what, got, known, want)
 		}
 	}
 }

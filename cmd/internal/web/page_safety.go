@@ -17,9 +17,9 @@ var factBadges = map[string]badge{status.FactGood: fine, status.FactNone: absent
 
 // resourceBadge is fine only if the resource has no problem, no risk and no unknown fact. A missing copy becomes
 // critical with time, but its resource must not look like one that is down.
-func resourceBadge(r status.ResourceSummary) badge {
+func resourceBadge(sum *status.Summary, r status.ResourceSummary) badge {
 	switch {
-	case isDown(r):
+	case isDown(r) || isReportedDown(sum, r):
 		return down
 	case isDegraded(r):
 		return degraded
@@ -29,14 +29,18 @@ func resourceBadge(r status.ResourceSummary) badge {
 
 func isServed(r status.ResourceSummary) bool { return r.ServingPrimary() != "" }
 
-// isDown reports whether a resource with a problem lacks its primary, or its service has failed. A short silence of the
-// primary is not enough.
+// isDown reports whether a resource with a problem is known to lack its primary, or its service has failed.
 func isDown(r status.ResourceSummary) bool {
 	if isServed(r) {
 		return r.Service != nil && serviceBadge(r.Service) == critical
 	}
 	isCertain := r.Safety.Runs.State == status.FactRisk && r.Severity() > status.Info
 	return r.Primary != nil && r.Safety.SoundCopies != nil && (isCertain || r.Severity() == status.Critical)
+}
+
+// isReportedDown reports whether an incident above the table calls a resource down.
+func isReportedDown(sum *status.Summary, r status.ResourceSummary) bool {
+	return slices.ContainsFunc(sum.Incidents, func(in status.Incident) bool { return slices.Contains(in.Down, r.Resource) })
 }
 
 // isDegraded reports whether a resource runs with too few healthy copies, and is not losing data.
@@ -46,23 +50,35 @@ func isDegraded(r status.ResourceSummary) bool {
 	return isServed(r) && lacksCopy && r.Severity() > status.Info && !losesData
 }
 
-// resourceTable has a row for each resource: those with problems first, then those with risks.
+// resourceTable has a row for each resource: those that are down first, then those with problems, then those with
+// risks.
 func resourceTable(sum *status.Summary, m badges) *table {
 	list := slices.Clone(sum.Resources)
 	slices.SortStableFunc(list, func(a, b status.ResourceSummary) int {
-		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), slices.Index(ranks, resourceBadge(b))-slices.Index(ranks, resourceBadge(a)))
+		rankA, rankB := slices.Index(ranks, resourceBadge(sum, a)), slices.Index(ranks, resourceBadge(sum, b))
+		if ranks[max(rankA, rankB)] == down {
+			return rankB - rankA
+		}
+		return cmp.Or(cmp.Compare(b.Severity(), a.Severity()), rankB-rankA)
 	})
 	t := newTable("Resources", slices.Concat([]string{"Resource"}, status.FactHeadings(), []string{"Size"})...)
 	for i, r := range list {
 		cells := lists.Map(r.Safety.Facts(), func(f status.Fact) cell { return cell{Text: f.Text, Hint: f.Detail, Badge: factBadges[f.State]} })
 		cells[0].Note = replicaNote(sum, r, m)
-		t.add(rowOf(r.Resource, resourceBadge(r)), append(cells, sizeCell(r))...)
+		t.add(rowOf(r.Resource, resourceBadge(sum, r)), append(cells, sizeCell(r))...)
 		if b := t.Rows[i].Badge; b == down || b == degraded {
 			t.Rows[i].Tag = string(b)
 		}
+		t.Rows[i].Words = filterWords[t.Rows[i].Badge]
 		t.Rows[i].ID = rowID + strconv.Itoa(i)
 	}
 	return t
+}
+
+// filterWords has the words by which the filter finds the rows with a badge, apart from their texts.
+var filterWords = map[badge]string{
+	fine: "fine", unknown: "unknown", warning: "warning problem risk", degraded: "warning problem risk",
+	critical: "critical problem risk", down: "critical problem risk",
 }
 
 // replicaNote names the members to which the log flows, with their unusual states.
@@ -74,7 +90,7 @@ func replicaNote(sum *status.Summary, r status.ResourceSummary, m badges) string
 		case member.Primary:
 		case member.Silent:
 			hosts = append(hosts, member.Host+" (unreachable)")
-		case rep.Badge != fine && rep.State != upToDate:
+		case rep.Badge != fine && rep.State != upToDateWithProblem:
 			hosts = append(hosts, member.Host+" ("+rep.State+")")
 		case backup:
 			hosts = append(hosts, member.Host+" (backup)")
@@ -84,6 +100,9 @@ func replicaNote(sum *status.Summary, r status.ResourceSummary, m badges) string
 	}
 	if hosts == nil {
 		return ""
+	}
+	if !isServed(r) { // an arrow would look like a failover
+		return "copies: " + strings.Join(hosts, ", ")
 	}
 	return "→ " + strings.Join(hosts, ", ")
 }
@@ -102,10 +121,10 @@ func sizeCell(r status.ResourceSummary) cell {
 }
 
 // verdict counts the resources by their safety.
-func verdict(list []status.ResourceSummary) string {
+func verdict(sum *status.Summary) string {
 	count := make(map[badge]int)
-	for _, r := range list {
-		count[resourceBadge(r)]++
+	for _, r := range sum.Resources {
+		count[resourceBadge(sum, r)]++
 	}
 	var parts []string
 	for _, x := range []struct {

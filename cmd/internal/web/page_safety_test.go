@@ -94,7 +94,7 @@ func TestSafetyOfTrees(t *testing.T) {
 		{"writes since a failover", failedOver, "degraded: hostb | 1 of 2 | 3.0 MiB" + plain},
 		{"the old primary has all of its log", failedOver + holds("hosta", 6), "degraded: hostb | 1 of 2 | 3.0 MiB" + plain},
 		{"dead during a full sync", backupC + dead("hostb") + rotated + ofR0("syncstatus-hostb -> 0"), "degraded: hosta | 1 of 2 | no standby" + plain},
-		{"short silence", "actual-hosta/time -> 999990.000000000", "warning: unknown | 2 of 3 | unknown" + plain},
+		{"short silence", "actual-hosta/time -> 999990.000000000", "down: unknown | 2 of 3 | unknown" + plain},
 		{"emergency mode", ofR0("actual-hosta/has-emergency -> 1"), "critical: hosta | 3 of 3 | new writes" + plain},
 		{"full sync", backupC + ofR0("syncstatus-hostb -> 0"), "degraded: hosta | 1 of 2 | no standby" + plain},
 		{"one copy", ofR0("data-hostb -> -", "data-hostc -> -"), "warning: hosta | 1 of 1 | all data" + plain},

@@ -17,6 +17,7 @@ type row struct {
 	Link  string // the resource to which the name leads, not changed to be printable; empty: none
 	Badge badge  // empty: no sign
 	Tag   string // a word beside the name
+	Words string // further ones for the filter
 	Cells []cell
 }
 

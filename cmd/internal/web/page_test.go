@@ -178,7 +178,7 @@ func TestPageProblems(t *testing.T) {
 	if want := "vm41, vm42, vm43 and 2 more : replay stopped for 75 s effect b gets no new data action on b, c : marsadm invalidate vm41,vm42,vm43,vm44,vm45 affects 5 resources vm41 vm42 vm43 vm44 vm45 Resources"; !strings.Contains(text, want) {
 		t.Errorf("no %q in %s", want, text[:400])
 	}
-	if _, list, found := strings.Cut(html, `<tr id="row-0">`); !found || !strings.HasPrefix(words(list), "vm41 ") {
+	if _, list, found := strings.Cut(html, `<tr id="row-0" data-words="critical problem risk">`); !found || !strings.HasPrefix(words(list), "vm41 ") {
 		t.Errorf("the first resource is %.80s, want vm41", words(list))
 	}
 }
@@ -318,7 +318,8 @@ func TestPageDrill(t *testing.T) {
 		{Resource: "r0", Name: "new", Host: "hostb", State: "ready", UsedBytes: 4096, Exact: taken.Add(time.Hour)}}
 	for _, path := range []string{"/", "/?resource=r0"} {
 		wantWords(t, clusterOf(r), path, "Last test r0 yesterday on hostb, passed, 14 s",
-			"r0 new hostb 2026-05-04 16:00 4.0 KiB ready r0 old hostb 2026-05-04 15:00 0 B ended no space")
+			"r0 new hostb 2026-05-04 16:00 4.0 KiB ready to roll back, on the primary: marsadm rewind r0 --to new "+
+				"r0 old hostb 2026-05-04 15:00 0 B ended no space marsadm snapshot-delete r0 old")
 	}
 }
 
@@ -354,16 +355,61 @@ func TestPITROnPage(t *testing.T) {
 	}
 	line := timeline.Timeline{Points: []timeline.Point{point(0, timeline.HoleFullSync), point(30, "")},
 		RestorePoints: []timeline.RestorePoint{{Name: "<m>", Place: timeline.Place{Time: begin.Add(40 * time.Minute)}}}}
+	src := recoverySource{Resource: "r0", node: "a", own: line, marks: line.RestorePoints, now: begin.Add(time.Hour)}
+	wantInPast(t, src, map[string]int{
+		`class="gap"`: 5, `class="marked"`: 1, "after 2026-12-24 10:00:30 &#43;0000: full sync": 1, "--at &#39;&lt;m&gt;&#39;": 1,
+		"on <b>a</b>: <code>marsadm snapshot r0 at-1224-104500 --writable --at &#39;2026-12-24 10:45:00 &#43;0000&#39;": 1,
+		"--at &#39;2026-12-24 10:15": 0,
+	})
+}
+
+// A node without a recovery window names the member that has one, and the primary for a rollback.
+func TestPITROfOtherNode(t *testing.T) {
+	now := time.Date(2026, 12, 24, 11, 0, 0, 0, time.UTC)
+	src := recoverySource{Resource: "r0", node: "c", now: now, marks: []timeline.RestorePoint{{Name: "m", Time: now}}}
+	if newPITR(src) != nil {
+		t.Error("the page offers recovery points that no member has")
+	}
+	src.Members = []status.MemberSummary{{Host: "a", Primary: true}, {Host: "b"}}
+	src.Timelines = []status.TimelineReport{{Host: "b", ExactAge: new(3600.0)}}
+	wantInPast(t, src, map[string]int{
+		"b has each point in time since 2026-12-24 10:00:00":               1,
+		"on <b>b</b>: <code>marsadm snapshot r0 at-1224-103000 --writable": 1,
+		"on <b>b</b>: <code>marsadm snapshot r0 at-m --writable --at m":    1,
+		"on <b>a</b>: <code>marsadm rewind r0 --to TIME":                   1,
+		"<figure>": 0,
+	})
+}
+
+// wantInPast checks how often the recovery points of a page have some texts.
+func wantInPast(t *testing.T, src recoverySource, counts map[string]int) {
+	t.Helper()
 	var b strings.Builder
-	if err := pageTemplates.ExecuteTemplate(&b, "past", &view{Past: newPITR("r0", line, begin.Add(time.Hour))}); err != nil {
+	if err := pageTemplates.ExecuteTemplate(&b, "past", &view{Past: newPITR(src)}); err != nil {
 		t.Fatal(err)
 	}
-	for text, want := range map[string]int{
-		`class="gap"`: 28, `class="marked"`: 1, "up to 1.0 MiB/s": 1, "after 2026-12-24 10:00:30 &#43;0000: full sync": 1, "--at &#39;&lt;m&gt;&#39;": 1,
-		"--at &#39;2026-12-24 10:45:00 &#43;0000&#39;": 1, "--at &#39;2026-12-24 10:15": 0,
-	} {
+	for text, want := range counts {
 		if got := strings.Count(b.String(), text); got != want {
 			t.Errorf("%q stands %d times, want %d:\n%s", text, got, want, &b)
 		}
+	}
+}
+
+func TestOpenPageOfDeletedResource(t *testing.T) {
+	v := newView("a", "gone", &status.Summary{Level: status.Info.String(), Nodes: []status.NodeSummary{{Host: "a", State: "alive"}}}, new(trend.Trend), time.Now())
+	if v.Badge == fine || !strings.Contains(v.Headline, "does not exist") {
+		t.Errorf("the headline is %q, with the badge %s", v.Headline, v.Badge)
+	}
+}
+
+// The table calls those resources down that the problem above it does, and has them first.
+func TestTableAgreesWithIncident(t *testing.T) {
+	sum := &status.Summary{Incidents: []status.Incident{{Down: []string{"db"}}}, Resources: []status.ResourceSummary{
+		{Resource: "www", Level: status.Critical.String()},
+		{Resource: "db", Level: status.Warning.String(), Members: []status.MemberSummary{{Host: "c", Silent: true}}},
+	}}
+	first := resourceTable(sum, nil).Rows[0]
+	if first.Name != "db" || first.Tag != "down" || strings.Contains(first.Cells[0].Note, "→") || !strings.HasPrefix(verdict(sum), "1 down") {
+		t.Errorf("the first row is %+v, below the caption %q", first, verdict(sum))
 	}
 }

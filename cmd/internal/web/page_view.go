@@ -63,6 +63,7 @@ type view struct {
 
 	Problems []problem
 	More     []problem // folded up, so that the resources stay in sight
+	Notes    []string
 	Sites    []site
 	Risks    []riskChart
 	Charts   []chart
@@ -115,7 +116,7 @@ const maxOpenProblems = 6
 func newView(node, resource string, sum *status.Summary, t *trend.Trend, now time.Time) *view {
 	t.Date(sum.Problems, now)
 	v := &view{Node: status.Printable(node), Resource: status.Printable(resource), Live: "live",
-		Badge: badgeOf(sum.Level), Clock: now.Format("15:04:05")}
+		Badge: badgeOf(sum.Level), Clock: now.Format("15:04:05 MST")}
 	if resource != "" {
 		v.Live += "?resource=" + url.QueryEscape(resource)
 	}
@@ -127,11 +128,12 @@ func newView(node, resource string, sum *status.Summary, t *trend.Trend, now tim
 		}
 		v.Problems = append(v.Problems, shown)
 	}
+	v.Notes = lists.Map(sum.Notes, status.Printable)
 	if n := len(v.Problems); n > maxOpenProblems+1 {
 		v.Problems, v.More = v.Problems[:maxOpenProblems], v.Problems[maxOpenProblems:]
 	}
 	sum = withoutFormerMembers(sum, node)
-	v.Resources, v.Verdict = resourceTable(sum, m), verdict(sum.Resources)
+	v.Resources, v.Verdict = resourceTable(sum, m), verdict(sum)
 	shared := []*table{policyTable(sum), voterTable(sum.Voters), backupTable(sum, m), deviceTable(sum), snapshotTable(sum), drillTable(sum)}
 	if resource == "" {
 		v.Upper = []*table{lastCopyTable(sum), serviceTable(sum), failoverTable(sum), operationTable(sum), forecastTable(sum)}
@@ -174,6 +176,8 @@ func (v *view) headline(sum *status.Summary) {
 	switch n := len(problems); {
 	case len(sum.Nodes) == 0:
 		v.Headline, v.Badge = "No cluster yet", warning
+	case v.Resource != "" && !v.known():
+		v.Headline, v.Badge = "This resource does not exist any more", warning
 	case n == 0:
 		v.Headline = "No problems"
 		if slices.ContainsFunc(sum.Nodes, func(n status.NodeSummary) bool { return n.State != "alive" && !n.Drained }) {
@@ -292,13 +296,16 @@ func newReplica(r status.ResourceSummary, member status.MemberSummary, m badges)
 		out.State, out.Badge = splitBrain, critical
 	case st.Syncs():
 		out.Percent, out.Badge = int(100*st.Sync.Progress()), worst(out.Badge, busy)
+	case out.State == upToDate && out.Badge != fine:
+		out.State = upToDateWithProblem
 	}
 	return out
 }
 
 const (
-	upToDate   = "up to date"
-	splitBrain = "split brain"
+	upToDate            = "up to date"
+	upToDateWithProblem = "up to date, but has a problem"
+	splitBrain          = "split brain"
 )
 
 // stateText describes a reachable member. Usual states are left out.

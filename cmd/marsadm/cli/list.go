@@ -221,7 +221,7 @@ func (l *lister) listRestorePoints() error {
 		if err != nil {
 			return err
 		}
-		for _, m := range j.restorePoints(line) {
+		for _, m := range status.RestorePoints(j.Tree, j.Res, line) {
 			here := j.restorePointState(line, m)
 			kept := here == restorePointKept
 			l.doc.Marks = append(l.doc.Marks, listedRestorePoint{res, restorePointReport{m.Name, placeReport{m.At.String(), unixSeconds(m.Time)}, kept}})

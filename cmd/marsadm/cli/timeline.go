@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -75,7 +73,7 @@ func showTimeline(ctx context.Context, j *job) error {
 		return err
 	}
 	line = history.CurrentBranch(ctx, line, j.Tree.Snapshot(), j.Res, j.Node)
-	members, restorePoints := j.Status().Timelines(status.Members(j.Tree, string(j.Res))...), j.restorePoints(line)
+	members, restorePoints := j.Status().Timelines(status.Members(j.Tree, string(j.Res))...), status.RestorePoints(j.Tree, j.Res, line)
 	buckets := line.Buckets(rateBuckets, j.env.Now())
 	if j.opt.json {
 		return j.printJSON(j.out.write, j.timelineDocument(line, members, restorePoints, buckets))
@@ -107,21 +105,6 @@ func showTimeline(ctx context.Context, j *job) error {
 
 func (j *job) archives() []status.ArchiveReport {
 	return j.Status().Archives(status.Members(j.Tree, string(j.Res))...)
-}
-
-// restorePoints returns the named restore points of the tree, and those that only this node still keeps, oldest first.
-func (j *job) restorePoints(line timeline.Timeline) []timeline.RestorePoint {
-	list := slices.Clone(line.RestorePoints)
-	for at := range schema.Mark.Row.In(j.Tree.List(j.Res.Dir())) {
-		m, ok := schema.Mark.Of(j.Res, at.Key).Lookup(j.Tree)
-		if ok && !slices.ContainsFunc(list, func(k timeline.RestorePoint) bool { return k.Name == at.Key && k.At == m.At }) {
-			list = append(list, timeline.RestorePoint{Name: at.Key, Place: timeline.Place{At: m.At, Time: m.Time.Time()}})
-		}
-	}
-	slices.SortStableFunc(list, func(a, b timeline.RestorePoint) int {
-		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Name, b.Name))
-	})
-	return list
 }
 
 // The states of a named restore point on this node.

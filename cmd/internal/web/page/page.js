@@ -13,7 +13,7 @@
       old.replaceWith(fresh);
       return;
     }
-    if (old.matches?.('#past details[open]')) return; // the command for a chosen point in time must not move
+    if (old.matches?.('#past .column:has(:checked)')) return; // the command for a chosen point in time must not move
     if (old.nodeType !== Node.ELEMENT_NODE) {
       if (old.data !== fresh.data) old.data = fresh.data;
       return;
@@ -28,24 +28,39 @@
   // filter hides the resources whose row lacks one of the typed words.
   const filter = () => {
     const words = (document.getElementById('filter')?.value ?? '').toLowerCase().split(/\s+/);
-    for (const row of document.querySelectorAll('#resources tbody tr')) {
-      const text = row.textContent.toLowerCase();
+    const rows = [...document.querySelectorAll('#resources tbody tr')];
+    for (const row of rows) {
+      const text = `${row.textContent} ${row.dataset.words ?? ''}`.toLowerCase();
       row.hidden = !words.every(word => text.includes(word));
     }
+    const noMatch = document.getElementById('no-match');
+    if (!noMatch) return;
+    noMatch.textContent = 'No resource matches the filter.';
+    noMatch.hidden = rows.some(row => !row.hidden);
   };
   document.addEventListener('input', filter);
   document.body.classList.add('scripted');
+
+  // keepFocus calls update. If that gives the focused row to another resource, the focus follows its own.
+  const keepFocus = update => {
+    const focused = document.activeElement, card = focused.closest('.card'), target = focused.getAttribute('href');
+    update();
+    if (!card || !target || (focused.isConnected && focused.getAttribute('href') === target)) return;
+    [...card.querySelectorAll('a')].find(link => link.getAttribute('href') === target)?.focus();
+  };
 
   const show = message => {
     heard = new Date();
     stale.hidden = true;
     document.title = document.title.replace(staleTitle, '');
-    for (const [id, html] of Object.entries(JSON.parse(message.data))) {
-      const old = document.getElementById(id), template = document.createElement('template');
-      template.innerHTML = html;
-      if (old) change(old, template.content.firstElementChild);
-    }
-    filter();
+    keepFocus(() => {
+      for (const [id, html] of Object.entries(JSON.parse(message.data))) {
+        const old = document.getElementById(id), template = document.createElement('template');
+        template.innerHTML = html;
+        if (old) change(old, template.content.firstElementChild);
+      }
+      filter();
+    });
   };
   const connect = () => {
     const source = new EventSource(document.body.dataset.live);
@@ -56,7 +71,7 @@
   connect();
   setInterval(() => {
     if (new Date() - heard < silence || !stale.hidden) return;
-    stale.querySelector('time').textContent = heard.toLocaleTimeString('en-GB');
+    stale.querySelector('time').textContent = document.querySelector('.clock').textContent; // in the zone of all other times
     stale.hidden = false;
     document.title = staleTitle + document.title;
   }, 1000);
