@@ -76,6 +76,9 @@ func (n *Node) dispatchChanges(ctx context.Context, list []symlinktree.Entry) {
 			continue
 		}
 		n.triggers.NoteChange(at, list[i].Value)
+		if at.Row == schema.Lineage.Row && at.Host == n.cfg.Node {
+			n.events.NoteOwnLog()
+		}
 		if w := n.workers.Get(at.Res); w != nil && worker.IsProgress(at, list[i]) {
 			w.NoteProgress()
 			continue

@@ -149,6 +149,7 @@ func (p *StatusPublisher) publishInodes() {
 // credible: there is no device, and no disk is open. is-primary stays until the real end of this node's log is known.
 func (p *StatusPublisher) ResetStaleStatus(left *export.Leftovers) {
 	node := p.cfg.Node
+	p.renewAlive()
 	for _, r := range symlinktree.Resources(p.cfg.Tree.Snapshot()) {
 		var stale []string
 		if !left.Has(r) { // else a process may have a device open, and wait for this marsd
@@ -162,5 +163,17 @@ func (p *StatusPublisher) ResetStaleStatus(left *export.Leftovers) {
 				p.put(path, "0")
 			}
 		}
+	}
+}
+
+// renewAlive gives the link alive the stamp of this start, although a killed marsd has left it on. A failover on another
+// node learns from that stamp that this node was down.
+func (p *StatusPublisher) renewAlive() {
+	alive := schema.Alive.Of(p.cfg.Node)
+	if !alive.Get(p.cfg.Tree) {
+		return
+	}
+	if err := p.cfg.Tree.Touch(alive.To(true)); err != nil {
+		p.cfg.Log.Warn("cannot write link", logkey.Path, alive.Path, logkey.Err, err)
 	}
 }

@@ -90,10 +90,15 @@ func (rw *RootWatch) Fails() bool {
 	return fault.Text != "" && fault.Reason.Code != message.TreeSlow
 }
 
+// Measure returns which peers are unreachable now, and why the tree cannot be written.
+func (rw *RootWatch) Measure() status.Measured {
+	return status.Measured{Silent: rw.cfg.Peers.Silences(), TreeFault: rw.cfg.Peers.TreeFault()}
+}
+
 // PublishSilence tells marsadm which peers are unreachable, and why the tree cannot be written. Stamps cannot show that
 // a peer is unreachable after a clock was ahead: they do not advance until real time has reached them.
 func (rw *RootWatch) PublishSilence() {
-	m := status.Measured{Silent: rw.cfg.Peers.Silences(), TreeFault: rw.cfg.Peers.TreeFault()}
+	m := rw.Measure()
 	if repaired, err := rw.lock.repair(rw.cfg.FS, rw.cfg.Root); repaired {
 		rw.cfg.Log.Warn("another program has removed the lock file: created it again", logkey.Path, schema.LockFile.Path)
 	} else if err != nil {

@@ -5,6 +5,7 @@ import (
 
 	"mars/internal/format/schema"
 	"mars/internal/format/wording"
+	"mars/symlinktree"
 )
 
 // FreshAge is a multiple of the interval between two heartbeats, which is one second. If marsd sends none for longer,
@@ -16,7 +17,20 @@ type Contact struct {
 	Heard   bool          // there was at least one heartbeat
 	Ended   bool          // it does not run: it has published its end, or the lock of its root is free
 	Silence time.Duration // time since its last heartbeat
+
+	// Missed tells why this node has not received that heartbeat when it was sent. The links of the host then show some
+	// earlier state, and not necessarily its last one.
+	Missed Absence
 }
+
+// Absence is a cause for which a node has not followed another one. It continues the name of the node.
+type Absence string
+
+// The causes.
+const (
+	WasDown   Absence = "was down"
+	WasCutOff Absence = "was cut off"
+)
 
 // Contact is the only place that decides which marsd is alive. For this node the lock file decides, for others the
 // silence that marsd of this node has measured. Stamps of links count only if nothing was measured: they do not advance
@@ -46,12 +60,40 @@ func (c *Context) Contact(host string) Contact {
 		k.Silence = min(k.Silence, FreshAge)
 	case !silent:
 		k.Silence = m.Age // marsd of this node has ended, and received heartbeats until then
-	case !s.AtLeast:
-		k.Silence = s.For
+	case s.AtLeast:
+		k.Silence, k.Missed = max(k.Silence, s.For), WasDown
+	case s.Relayed && c.stampsStall():
+		k.Silence, k.Missed = s.For, WasCutOff
+	case s.Relayed:
+		k.Silence, k.Missed = min(k.Silence, s.For), WasCutOff
 	default:
-		k.Silence = max(k.Silence, s.For)
+		k.Silence = s.For
 	}
 	return k
+}
+
+// stampsStall reports whether a wrong clock has put the stamps ahead of real time. A stamp then does not show an age.
+func (c *Context) stampsStall() bool { return !c.Real.IsZero() && c.Now.Time().Sub(c.Real) > FreshAge }
+
+// LostAllWith reports whether this node has lost further nodes together with host, and reaches none any more. It is then
+// more likely cut off itself than the only survivor.
+func (c *Context) LostAllWith(host string) bool {
+	m := c.measured()
+	if m == nil {
+		return false
+	}
+	together := false
+	for _, other := range symlinktree.Hosts(c.Tree) {
+		if other == c.Node || other == host {
+			continue
+		}
+		silence, isSilent := m.Silent[other]
+		if !isSilent {
+			return false
+		}
+		together = together || (silence.For-m.Silent[host].For).Abs() <= FreshAge
+	}
+	return together
 }
 
 // awaitsFirstContact reports whether marsd of this node has just started, and has not heard of host since. The age of

@@ -59,7 +59,7 @@ func TestContact(t *testing.T) {
 			l["actual-"+c.host+"/alive"] = c.alive
 		}
 		x := Context{Tree: l, Node: "a", Now: symlinktree.Stamp(c.now) * 1e9, Real: time.Unix(1000, 0), Daemon: c.daemon}
-		if got, want := x.Contact(c.host), (Contact{true, c.ended, c.silence}); got != want {
+		if got, want := x.Contact(c.host), (Contact{true, c.ended, c.silence, got.Missed}); got != want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, want)
 		}
 	}
@@ -72,7 +72,7 @@ func TestMeasured(t *testing.T) {
 	m := Measured{Silent: map[string]Silence{"b": {For: 90 * time.Second}, "sum": {For: time.Minute, AtLeast: true, Calls: true}}}
 	text := m.Encode("x", time.Hour)
 	got := ParseMeasured(text, "x", time.Hour+10*time.Second)
-	if got == nil || got.Age != 10*time.Second || len(got.Silent) != 2 || got.Silent["b"] != (Silence{For: 100 * time.Second}) || got.Silent["sum"] != (Silence{70 * time.Second, true, true}) {
+	if got == nil || got.Age != 10*time.Second || len(got.Silent) != 2 || got.Silent["b"] != (Silence{For: 100 * time.Second}) || got.Silent["sum"] != (Silence{For: 70 * time.Second, AtLeast: true, Calls: true}) {
 		t.Errorf("after 10 s in the file: %+v", got)
 	}
 	if ParseMeasured(text, "y", time.Hour) != nil {

@@ -27,10 +27,11 @@ type Measured struct {
 	TreeFault message.Message // why marsd could not write its heartbeat, if so
 }
 
-// Silence is the time since the last heartbeat of a node.
+// Silence is the time since the last contact with a node. A heartbeat that another node has stored is no contact.
 type Silence struct {
 	For     time.Duration
-	AtLeast bool // no heartbeat since marsd was started
+	AtLeast bool // no contact since marsd was started
+	Relayed bool // a later heartbeat has arrived with a delay, so that node has outlived the contact
 	Calls   bool // it still contacts this node, so it runs
 }
 
@@ -46,6 +47,8 @@ func (m Measured) Encode(boot string, uptime time.Duration) []byte {
 		s, word := m.Silent[host], "last"
 		if s.AtLeast {
 			word = "before"
+		} else if s.Relayed {
+			word = "relayed"
 		}
 		fmt.Fprintf(&b, "%s %s %.3f", host, word, (uptime - s.For).Seconds())
 		if s.Calls {
@@ -85,7 +88,7 @@ func ParseMeasured(data []byte, boot string, uptime time.Duration) *Measured {
 			reason, _ := url.QueryUnescape(f[1])
 			m.TreeFault.Reason = message.ParseReason(reason)
 		case len(f) >= 3:
-			m.Silent[f[0]] = Silence{For: since(), AtLeast: f[1] == "before", Calls: len(f) > 3}
+			m.Silent[f[0]] = Silence{For: since(), AtLeast: f[1] == "before", Relayed: f[1] == "relayed", Calls: len(f) > 3}
 		}
 	}
 	if m.Age < 0 {

@@ -15,8 +15,8 @@ import (
 	"mars/internal/testkit/testutil"
 )
 
-// caveat ends the line with which failover limits the promise of synchronous mode.
-const caveat = "because sync-durable is off"
+// caveat ends the line with which failover withdraws the promise of synchronous mode.
+const caveat = "sync-durable is off"
 
 // TestPowerCutOfBothNodes: the power of both nodes fails in synchronous mode, and the primary never comes back. With
 // sync-durable, a failover loses no flushed write.
@@ -53,7 +53,7 @@ func TestPowerCutOfBothNodesControl(t *testing.T) {
 	for k := range cuts {
 		index := s.lo + (k+1)*(s.hi-s.lo)/(cuts+1)
 		said, err := s.failOverAfterCut(cutter.Cut(index, crashdisk.None, s.rnd), index)
-		if strings.Contains(said, "no write is lost") && !strings.Contains(said, caveat) {
+		if strings.Contains(said, "no write is lost") || !strings.Contains(said, caveat) {
 			t.Errorf("failover promises too much:\n%s", said)
 		}
 		if err != nil {
@@ -105,7 +105,7 @@ func (s *sweep) failOverAfterCut(state *crashdisk.State, index int) (said string
 	b := s.p.n
 	b.Start()
 	b.WaitView("is-attach", "1")
-	said = b.Adm("failover", "r0")
+	said = b.Adm("failover", "r0", "--yes")
 	b.Kill()
 	img, err := s.p.boot(s.Size)
 	if err != nil {

@@ -63,6 +63,8 @@ type Env struct {
 	DiskPresent func(path string) bool
 	Mounts      func() []status.Mount
 	Resolve     func(path string) string
+	// Daemon returns the facts about marsd of this machine. If it is nil, they come from the lock file.
+	Daemon func() *status.Daemon
 	// SyncAll flushes all filesystems. It is called after detach.
 	SyncAll func()
 	// Poll is the pause between two reads of the tree while waiting.

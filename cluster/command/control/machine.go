@@ -60,6 +60,14 @@ func daemonAt(root string, reading time.Duration) *status.Daemon {
 	return d
 }
 
+// daemonAt returns the facts about marsd of this machine, with their durations at a reading of the uptime.
+func (s *Session) daemonAt(reading time.Duration) *status.Daemon {
+	if s.Env.Daemon != nil {
+		return s.Env.Daemon()
+	}
+	return daemonAt(s.Tree.Root(), reading)
+}
+
 // LocalLogs reads the logfiles of a node below its root.
 type LocalLogs struct {
 	FS         vfs.FS

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/sys/wait"
+	"mars/internal/sys/linux"
 	"mars/symlinktree"
 )
 
@@ -114,7 +115,7 @@ func answerGrace(silence status.Silence, unreachable bool, waited time.Duration)
 // mayStillAnswer reports whether it is too early to believe the links that say that a peer is dead. It leaves half of
 // the timeout to the command.
 func (s *Session) mayStillAnswer(peer string, unreachable bool) bool {
-	silence, _ := silenceOf(daemonOf(s.Tree.Root()), peer)
+	silence, _ := silenceOf(s.daemonAt(linux.Uptime()), peer)
 	waited := s.Env.Clock().Sub(s.begin)
 	return waited < min(answerGrace(silence, unreachable, waited), s.Timeout/2)
 }

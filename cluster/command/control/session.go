@@ -157,7 +157,7 @@ func (s *Session) Open(a rules.Access) error {
 func (s *Session) Status() *status.Context {
 	real, ages := s.Env.Now(), s.ages()
 	return &status.Context{
-		Tree: s.Tree.Snapshot(), Node: s.Node, Host: s.Host, Res: string(s.Res), Root: s.Tree.Root(), Daemon: ages.Daemon(),
+		Tree: s.Tree.Snapshot(), Node: s.Node, Host: s.Host, Res: string(s.Res), Root: s.Tree.Root(), Daemon: s.daemonAt(ages.reading),
 		Now: s.Tree.Clock().Now(), Real: real, LinkAge: ages.OfLink, LogAge: ages.OfRecord,
 		Window: s.Window, Stuck: s.Stuck, Threshold: status.DefaultThreshold,
 		FreeSpace:   func() (free, total int64, err error) { return s.Env.FS.FreeSpace(s.Tree.Root()) },

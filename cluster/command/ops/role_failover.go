@@ -11,12 +11,14 @@ import (
 	"mars/cluster/command/change"
 	"mars/cluster/command/control"
 	"mars/cluster/command/rules"
+	"mars/cluster/model/buildtag"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/wording"
 	"mars/internal/sys/lists"
+	"mars/logfile"
 	"mars/symlinktree"
 )
 
@@ -361,6 +363,7 @@ func finishFailover(ctx context.Context, s *control.Session, x *FailoverOutcome)
 	if err := awaitPrimary(ctx, waiting); err != nil {
 		return withHint(err, hint)
 	}
+	awaitRecord(ctx, s, x)
 	replacesOther := x.Old != "" && x.Old != s.Host
 	mayHaveLost := x.Lost > 0 || x.Unlogged || len(x.Unknown) > 0
 	if !s.NoWait && replacesOther && mayHaveLost {
@@ -373,6 +376,29 @@ func finishFailover(ctx context.Context, s *control.Session, x *FailoverOutcome)
 		return nil
 	}
 	return startServices(ctx, s)
+}
+
+// recordTimeout is how long a failover waits for its record.
+const recordTimeout = 10 * time.Second
+
+// awaitRecord waits until marsd has stored the record of a forced failover, from which even its next start can make the
+// event. A failover does not fail for its record.
+func awaitRecord(ctx context.Context, s *control.Session, x *FailoverOutcome) {
+	continuesOwnLog := x.End.Log.Host == s.Host || x.End.Log.IsZero()
+	if s.NoWait || s.DryRun || continuesOwnLog || !buildtag.AllHave(s.Tree, buildtag.Level08, s.Host) {
+		return
+	}
+	ctx, cancel := s.Within(ctx, recordTimeout)
+	defer cancel()
+	isStored := func(t *symlinktree.Snapshot) (bool, string) {
+		record := schema.LastFailover.Of(s.Res, s.Host).Get(t)
+		log, err := logfile.ParseName(record.Log)
+		return err == nil && log.Seq > x.End.Log.Seq, "marsd has not stored it"
+	}
+	dirs := []string{schema.StatusDir.Of(s.Res, s.Host).Path}
+	if err := s.Await(ctx, s.Where(), "the failover is recorded", dirs, isStored); err != nil {
+		s.Warn("%s: the failover is not recorded yet, so marsadm events and marsadm report can lack it", s.Res)
+	}
 }
 
 // checkDesignations returns an error if another command has moved one resource while this one has moved the next.

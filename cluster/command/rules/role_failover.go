@@ -11,6 +11,7 @@ import (
 	"mars/cluster/model/diskstate"
 	"mars/cluster/model/failover"
 	"mars/cluster/model/history"
+	"mars/cluster/model/loss"
 	"mars/cluster/model/member"
 	"mars/cluster/model/pool"
 	"mars/cluster/model/refusal"
@@ -69,15 +70,12 @@ type Failover struct {
 	// Stale tells why the failover can lose more than the lag of a running replica; "" if it cannot, or if a limit or
 	// synchronous mode bounds the loss. It needs consent.
 	Stale string
-	// modeInDoubt is set if only synchronous mode bounds the loss, and no member was running to learn of a change of it.
-	modeInDoubt bool
-	// unwitnessed is set if marsd of this node was not running at the last contact with the old primary, which may have
-	// written for a long time since.
-	unwitnessed bool
-	// cacheInDoubt is set if this node confirms writes from its page cache, and its marsd has started since that contact.
-	cacheInDoubt bool
-	// neverHeard is set if the tree has no heartbeat of the old primary, so that the age of its links is unknown.
-	neverHeard bool
+	// needsConsent is set if the failover is stale without a limit, so that a hint has to name --yes.
+	needsConsent bool
+	// contact is the estimate of the loss as far as the contact with an unreachable old primary decides it.
+	contact loss.Estimate
+	// syncDoubt tells why the last known synchronous mode proves nothing; "" if it does, or the mode is another one.
+	syncDoubt string
 	// idleClients is set if the clients of the port were idle at the last contact with the old primary. idleLease is how
 	// long they can still reconnect; it is not positive if they cannot.
 	idleClients bool
@@ -87,6 +85,13 @@ type Failover struct {
 	res         symlinktree.Resource // for the advised commands
 	backupHint  string               // see backupHint
 	attachments []string             // see describeAttachments
+}
+
+// Estimate returns the limits of the loss of a forced failover.
+func (f Failover) Estimate() loss.Estimate {
+	e := f.contact
+	e.Bytes, e.Announced, e.KeepsFlushed = f.Lost, f.LostTime, f.KeepsFlushed()
+	return e
 }
 
 // KnownLostTime returns LostTime. It is negative if that is unknown, as it is before a method was chosen.
@@ -391,7 +396,7 @@ func checkLack(t symlinktree.Reader, r symlinktree.Resource, host string, f Fail
 		return refusal.WouldLoseData.New(fmt.Sprintf("run it on %s; marsadm failover --force %s goes on without that volume", better[0], r),
 			"%s lacks the volume %s, which %s has", host, lacks, better[0])
 	case in.MaxLoss != nil:
-		return refusal.WouldLoseData.New(fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r),
+		return refusal.WouldLoseData.New(f.acceptHint(r),
 			"it would lose all of the volume %s, which %s lacks, and the limit is %s", lacks, host, *in.MaxLoss)
 	}
 	return nil

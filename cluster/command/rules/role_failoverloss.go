@@ -9,6 +9,7 @@ import (
 
 	"mars/cluster/command/change"
 	"mars/cluster/model/failover"
+	"mars/cluster/model/loss"
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/remote"
 	"mars/cluster/model/trust"
@@ -36,17 +37,35 @@ func (f *Failover) describeUnknown(c *status.Context, silent []string) {
 	getsAll := f.Fuller == "" && !f.Unlogged && len(f.Lacks) == 0 // of what the answering members have
 	f.KeepsConfirmed = f.SyncMode && degraded == 0 && getsAll &&
 		missingConfirmers(t, r, c.Host, f.Old, silent) < mode.Members
+	if f.KeepsConfirmed {
+		f.syncDoubt = f.doubtSyncMode(c, silent)
+		f.KeepsConfirmed = f.syncDoubt == ""
+	}
 	f.boundByRecord(t, r, c.Host)
+	f.contact = c.EstimateLoss(f.Old, f.Lost, f.LostTime)
 	f.res = r
 	f.idleClients = schema.FlushedAt.Of(r, f.Old).Exists(t)
 	f.idleLease = failover.LeaseExpiry(t, r, f.Old, c.Host).Sub(c.Real)
-	restarted := hasRestartedSince(c, f.Old)
-	f.cacheInDoubt = restarted && !schema.ConfirmsDurably.Of(r, c.Host).Get(t)
-	if f.KeepsConfirmed || SteppedDown(t, r, f.Old) {
-		return
+}
+
+// doubtSyncMode tells why the members that answer can lack a confirmed write, although the last known mode is
+// synchronous; "" if they cannot.
+func (f *Failover) doubtSyncMode(c *status.Context, silent []string) string {
+	isWitnessed := false
+	for _, m := range status.Members(c.Tree, c.Res) {
+		if m == f.Old || slices.Contains(silent, m) {
+			continue
+		}
+		absence := absenceOf(c, m, f.Old)
+		if absence == status.WasDown && !schema.ConfirmsDurably.Of(c.Resource(), m).Get(c.Tree) {
+			return fmt.Sprintf("%s may have lost power together with %s, and sync-durable is off", m, f.Old)
+		}
+		isWitnessed = isWitnessed || absence == ""
 	}
-	f.neverHeard = !c.Contact(f.Old).Heard
-	f.unwitnessed = restarted
+	if isWitnessed {
+		return ""
+	}
+	return fmt.Sprintf("%s may have been set to another mode while %s %s", f.Old, c.Host, absenceOf(c, c.Host, f.Old))
 }
 
 // describeAttachments notes what the forced failover does to each attachment. The loss has to be filled in.
@@ -107,31 +126,39 @@ func checkLeastLoss(t symlinktree.Reader, r symlinktree.Resource, host string, f
 	return nil
 }
 
-// checkLoss refuses a forced failover whose known loss is above the limit, or cannot be measured in time. nil is no
-// limit.
+// checkLoss refuses a forced failover whose loss is above the limit, or cannot be measured in time. nil is no limit.
 func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
-	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r)
-	hint = cmp.Or(f.backupHint, hint)
-	switch {
-	case limit == nil:
-	case f.neverHeard:
-		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node has never had contact with %s", f.Old)
-	case f.unwitnessed && f.Silence > *limit:
-		return refusal.WouldLoseData.New(hint,
-			"the loss cannot be measured: the last contact with %s was %s ago, and marsd did not run here all that time",
-			f.Old, f.Silence.Round(time.Second))
-	case f.exceeds(*limit):
-		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
+	hint := cmp.Or(f.backupHint, f.acceptHint(r))
+	estimate := f.Estimate()
+	if f.timePending() { // the next plan has it
+		estimate.Announced = min(estimate.Announced, time.Nanosecond)
 	}
-	return nil
+	charged := estimate.Charged()
+	switch {
+	case limit == nil, charged >= 0 && charged <= *limit:
+		return nil
+	case estimate.Announced < 0 || estimate.Announced > *limit:
+		return refusal.WouldLoseData.New(hint, "it would lose %s, and the limit is %s", f.lossText(), *limit)
+	case estimate.Unseen == loss.Unknown:
+		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node cannot tell when %s last ran", f.Old)
+	}
+	return refusal.WouldLoseData.New(hint,
+		"the loss cannot be measured: the last contact with %s was %s ago, and this node was down or cut off in that time",
+		f.Old, f.Silence.Round(time.Second))
 }
 
-// exceeds reports whether the lost time is unknown, or above a limit. A time that is still pending exceeds only 0.
-func (f Failover) exceeds(limit time.Duration) bool {
-	if f.LostTime < 0 {
-		return true
+// acceptHint tells how to get past a limit of the loss.
+func (f Failover) acceptHint(r symlinktree.Resource) string {
+	hint := fmt.Sprintf("bring %s back, or accept the loss: marsadm failover %s", OrMissing(f.Old), r)
+	if f.needsConsent {
+		return hint + " --yes"
 	}
-	return f.LostTime > limit && (limit == 0 || !f.timePending())
+	return hint
+}
+
+// hasSteppedDown is SteppedDown if this node has seen that state to be the last one.
+func hasSteppedDown(c *status.Context, old string) bool {
+	return SteppedDown(c.Tree, c.Resource(), old) && c.Contact(old).Missed == ""
 }
 
 // SteppedDown reports whether old has been demoted on request, so that it cannot have written since.
@@ -151,7 +178,7 @@ func unknownWrites(c *status.Context, old string, silent []string) (list []strin
 			if schema.IsPrimary.Of(r, m).Get(t) && (schema.OpenCount.Of(r, m).Get(t) > 0 || schema.Serving.Of(r, m).Get(t).Writer != 0) {
 				list = append(list, fmt.Sprintf("%s still serves its clients: all that they write from now on", m))
 			}
-		case m == old && SteppedDown(t, r, old):
+		case m == old && hasSteppedDown(c, old):
 		case m == old && k.Heard:
 			list = append(list, fmt.Sprintf("what %s has written since shortly before its last contact, %s ago",
 				m, k.Silence.Round(time.Second)))
@@ -250,13 +277,11 @@ func (f Failover) Statement() []string {
 	} else if bound := f.standbyOf.Limits.MaxLoss; bound > 0 {
 		lines = append(lines, fmt.Sprintf("this node is a standby: all lost writes, also unknown ones, span at most %s", bound))
 	} else if f.SyncMode {
-		lines = append(lines, "synchronous mode: writes that a FLUSH has confirmed can be lost, because a member that confirms is missing")
+		cause := cmp.Or(f.syncDoubt, "a member that confirms is missing")
+		lines = append(lines, "synchronous mode: writes that a FLUSH has confirmed can be lost, because "+cause)
 	}
-	if f.modeInDoubt {
-		lines = append(lines, "that holds only if "+f.Old+" has stayed in synchronous mode, which cannot be checked, because marsd here was down")
-	}
-	if f.KeepsConfirmed && f.cacheInDoubt {
-		lines = append(lines, "that does not hold if this node has lost power together with "+f.Old+", because sync-durable is off")
+	if f.KeepsConfirmed && !f.standbyOf.Active() {
+		lines = append(lines, "that holds unless "+f.Old+" has been set to another mode since the last contact")
 	}
 	if f.KeepsConfirmed && f.idleClients && !f.standbyOf.Active() {
 		lines = append(lines, f.idleClientsText())

@@ -12,22 +12,20 @@ import (
 // A forced failover ordinarily loses the lag of a replica that has followed the primary to its end. This file finds the
 // failovers for which no such replica answers.
 
-// describeStale fills in Stale and modeInDoubt. The loss and the sync mode have to be filled in.
+// describeStale fills in Stale and needsConsent. The loss and the sync mode have to be filled in.
 func (f *Failover) describeStale(c *status.Context, in FailoverInput) {
-	hasAllWrites := f.lossText() == "" && SteppedDown(c.Tree, c.Resource(), f.Old)
-	if !slices.Contains(in.Silent, f.Old) || hasAllWrites || f.standbyOf.Active() {
+	hasAllWrites := f.lossText() == "" && hasSteppedDown(c, f.Old)
+	if !slices.Contains(in.Silent, f.Old) || hasAllWrites || f.standbyOf.Active() || f.KeepsConfirmed {
 		return
 	}
 	cause := f.whyStale(c, in)
-	switch {
-	case cause == "":
-	case f.KeepsConfirmed:
-		f.modeInDoubt = wasDown(c, c.Host, f.Old)
-	case in.MaxLoss == nil:
-		f.Stale = fmt.Sprintf("%s can lack more of the writes of %s than an ordinary lag, because %s", c.Host, f.Old, cause)
-		if known := f.lossText(); known != "" {
-			f.Stale += ". Known to be lost: " + known
-		}
+	f.needsConsent = cause != ""
+	if !f.needsConsent || in.MaxLoss != nil {
+		return
+	}
+	f.Stale = fmt.Sprintf("%s can lack more of the writes of %s than an ordinary lag, because %s", c.Host, f.Old, cause)
+	if known := f.lossText(); known != "" {
+		f.Stale += ". Known to be lost: " + known
 	}
 }
 
@@ -66,6 +64,7 @@ func (f *Failover) whyBehind(c *status.Context, m string) string {
 	lastHeartbeat, heard := schema.Time.Of(f.Old).Lookup(t)
 	switchedAfterwards := fetches.Stamp > lastHeartbeat
 	pausedAfterwards := switchedAfterwards && f.Lost == 0
+	absence := absenceOf(c, m, f.Old)
 	switch {
 	case member.Read(t, r, m).Has(member.Outdated):
 		return "it needs a resync"
@@ -73,23 +72,23 @@ func (f *Failover) whyBehind(c *status.Context, m string) string {
 		return "its fetching is paused"
 	case heard && switchedAfterwards && f.Lost > 0:
 		return "its fetching was resumed only after the last heartbeat of " + f.Old
-	case wasDown(c, m, f.Old):
+	case absence == status.WasDown:
 		return "its marsd was down while " + f.Old + " may have written"
+	case absence == status.WasCutOff && f.Lost > 0:
+		return "it was cut off while " + f.Old + " wrote"
 	}
 	return ""
 }
 
-// wasDown reports whether the marsd of a member has started since the last heartbeat of the old primary. Of another
-// node, only a start after an orderly stop is known.
-func wasDown(c *status.Context, m, old string) bool {
-	if m == c.Node && hasRestartedSince(c, old) {
-		return true
-	}
+// absenceOf tells why a member has missed the last heartbeat of the old primary; "" if it has not. Of another node, only
+// a later start of its marsd is known.
+func absenceOf(c *status.Context, m, old string) status.Absence {
 	lastHeartbeat, heard := schema.Time.Of(old).Lookup(c.Tree)
-	return heard && schema.Alive.Of(m).Read(c.Tree).Stamp > lastHeartbeat
-}
-
-// hasRestartedSince reports whether the marsd of this node has had no heartbeat of a host since its start.
-func hasRestartedSince(c *status.Context, host string) bool {
-	return c.Daemon != nil && c.Daemon.Measured != nil && c.Daemon.Measured.Silent[host].AtLeast
+	if heard && schema.Alive.Of(m).Read(c.Tree).Stamp > lastHeartbeat {
+		return status.WasDown
+	}
+	if m == c.Node {
+		return c.Contact(old).Missed
+	}
+	return ""
 }

@@ -9,5 +9,6 @@
 //
 //   - No other part of marsd waits for the Keeper. Recording is a send to a queue, and a full queue becomes a gap.
 //   - A change of the primary is recorded by the new primary alone, so the cluster has one event for it.
+//   - The event of a failover survives a kill of marsd. The old primary adds the measured loss when it returns.
 //   - An entry is accepted from its origin, or with the signature of its origin.
 package events

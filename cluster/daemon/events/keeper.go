@@ -34,6 +34,7 @@ type Peers interface {
 	Alive() map[string]bool
 	Client(name string) *transport.Peer
 	ClockOffsets() map[string]time.Duration
+	EndedSilence(name string) (from, until time.Time)
 }
 
 // Config has what the Keeper gets of its node.
@@ -44,6 +45,8 @@ type Config struct {
 	Log         *slog.Logger
 	Interval    time.Duration // between two rounds; at most a second is used
 	Age         time.Duration // how long events are kept
+
+	DiskGracePeriod, DiskDeadline time.Duration // see cluster.Config
 
 	Tree     *symlinktree.Tree
 	LinkAges *elapsed.Links
@@ -61,7 +64,9 @@ type Keeper struct {
 	writer     atomic.Pointer[eventlog.Writer] // nil until the log could be read
 	guard      *eventlog.Guard                 // nil until it could be created
 	promotions *promotions
+	returns    *returns
 	copier     *copier
+	wake       chan struct{}
 
 	began    time.Time
 	upkeepAt time.Time
@@ -72,7 +77,9 @@ type Keeper struct {
 func New(cfg Config) *Keeper {
 	cfg.Interval = min(cfg.Interval, maxInterval)
 	k := &Keeper{cfg: cfg, dir: eventlog.At(cfg.FS, cfg.Tree.Root(), cfg.Node), promotions: newPromotions(cfg), began: cfg.Now()}
+	k.returns = newReturns(cfg)
 	k.copier = newCopier(cfg)
+	k.wake = make(chan struct{}, 1)
 	cfg.Queue.Record(eventlog.Event{Kind: eventlog.Started, Host: cfg.Node, Text: "marsd " + cfg.Build + " started on " + cfg.Node})
 	cfg.Tree.OnEdit(func(e symlinktree.Entry) { cfg.Queue.Record(editEvent(e)) })
 	return k
@@ -86,11 +93,17 @@ func (k *Keeper) Run(ctx context.Context) {
 		if w := k.writer.Load(); w != nil {
 			k.copier.start(ctx, w)
 		}
-		if wait.Sleep(ctx, k.cfg.Interval) != nil {
+		select {
+		case <-ctx.Done():
 			return
+		case <-k.wake:
+		case <-time.After(k.cfg.Interval):
 		}
 	}
 }
+
+// NoteOwnLog tells that this node has begun a log, which can be a failover that a command waits for. It does not block.
+func (k *Keeper) NoteOwnLog() { wait.TrySend(k.wake) }
 
 // Close records the end of marsd, after its workers have stopped. The peers get these events after the next start.
 func (k *Keeper) Close(reloads bool) {
@@ -125,6 +138,7 @@ func (k *Keeper) round() error {
 	if err != nil {
 		return err
 	}
+	k.returns.look()
 	err = errors.Join(k.createGuard(), k.collect(w), k.publish(w))
 	if time.Since(k.upkeepAt) < upkeepInterval {
 		return err
@@ -143,7 +157,8 @@ func (k *Keeper) noteResult(err error) {
 	k.failing = err != nil
 }
 
-// open returns the writer. Its first success also records the links that were edited while no marsd ran.
+// open returns the writer. Its first success also records the links that were edited while no marsd ran, and resumes the
+// failovers of the previous marsd.
 func (k *Keeper) open() (*eventlog.Writer, error) {
 	if w := k.writer.Load(); w != nil {
 		return w, nil
@@ -152,13 +167,29 @@ func (k *Keeper) open() (*eventlog.Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if last := w.Position(k.cfg.Node).Newest(); last > 0 {
+	last := w.Position(k.cfg.Node).Newest()
+	if err := k.resumeFailovers(symlinktree.Stamp(last)); err != nil {
+		return nil, err
+	}
+	if last > 0 {
 		for _, e := range editedBetween(k.cfg.FS, k.cfg.Tree, symlinktree.Stamp(last), k.promotions.started) {
 			k.cfg.Queue.Record(editEvent(e))
 		}
 	}
 	k.writer.Store(w)
 	return w, nil
+}
+
+// resumeFailovers tells the parts which events of failovers this node has recorded already.
+func (k *Keeper) resumeFailovers(lastEntry symlinktree.Stamp) error {
+	logged, err := k.dir.Read(eventlog.Filter{Kinds: eventlog.FailoverKinds})
+	if err != nil {
+		return err
+	}
+	logged = slices.DeleteFunc(logged, func(e eventlog.Event) bool { return e.Node != k.cfg.Node || e.Failover == nil })
+	k.promotions.resume(logged, lastEntry)
+	k.returns.resume(logged)
+	return nil
 }
 
 func (k *Keeper) createGuard() (err error) {

@@ -3,6 +3,8 @@ package events
 import (
 	"testing"
 	"time"
+
+	"mars/cluster/model/loss"
 )
 
 func TestClockOffset(t *testing.T) {
@@ -26,20 +28,24 @@ func TestClockOffset(t *testing.T) {
 
 func TestLossOfAForcedFailover(t *testing.T) {
 	for _, c := range []struct {
-		loss  forcedLoss
-		limit float64 // negative: none
-		text  string
+		estimate loss.Estimate
+		most     time.Duration
+		text     string
 	}{
-		{forcedLoss{}, 0, "No flushed write was lost"},
-		{forcedLoss{known: 2100 * time.Millisecond}, 2.1, "At most 3 s of writes were lost"},
-		{forcedLoss{unknown: time.Minute}, 60, "No loss is known, except anything that a has written since the last contact, 60 s earlier"},
-		{forcedLoss{known: time.Second, unknown: time.Hour}, 3601,
+		{loss.Estimate{}, 0, "No flushed write was lost"},
+		{loss.Estimate{Announced: 2100 * time.Millisecond}, 2100 * time.Millisecond, "At most 3 s of writes were lost"},
+		{loss.Estimate{Unseen: time.Minute}, time.Minute,
+			"No loss is known, except anything that a has written since the last contact, 60 s earlier"},
+		{loss.Estimate{Announced: time.Second, Unseen: time.Hour}, time.Hour + time.Second,
 			"At most 1 s of writes were lost, and anything that a has written since the last contact, 60 min earlier"},
-		{forcedLoss{known: -1, unknown: time.Hour}, -1, "Writes were lost, and their age is unknown"},
+		{loss.Estimate{Announced: time.Second, Unseen: time.Hour, KeepsFlushed: true}, 0,
+			"No flushed write was lost, unless a has left synchronous mode since the last contact"},
+		{loss.Estimate{Announced: time.Second, KeepsFlushed: true}, 0, "No flushed write was lost"},
+		{loss.Estimate{Bytes: 1, Announced: loss.Unknown}, loss.Unknown, "Writes were lost, and their age is unknown"},
+		{loss.Estimate{Unseen: loss.Unknown}, loss.Unknown, "The loss is unknown"},
 	} {
-		limit := c.loss.limit()
-		if text := c.loss.text("a"); text != c.text || (limit == nil) != (c.limit < 0) || (limit != nil && *limit != c.limit) {
-			t.Errorf("%+v: %q", c.loss, text)
+		if text := estimateText(c.estimate, "a"); text != c.text || c.estimate.AtMost() != c.most {
+			t.Errorf("%+v: at most %v, %q", c.estimate, c.estimate.AtMost(), text)
 		}
 	}
 }

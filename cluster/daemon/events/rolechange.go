@@ -1,17 +1,15 @@
 package events
 
 import (
-	"fmt"
-	"math"
 	"time"
 
 	"mars/cluster/command/rules"
 	"mars/cluster/model/failover"
 	"mars/cluster/model/history"
+	"mars/cluster/model/loss"
 	"mars/cluster/status"
 	"mars/internal/format/lineage"
 	"mars/internal/format/schema"
-	"mars/internal/storage/eventlog"
 	"mars/logfile"
 	"mars/symlinktree"
 )
@@ -40,51 +38,50 @@ type promotion struct {
 	log      logfile.Name
 	previous logfile.Position    // what the log continues
 	measured schema.MeasuredLoss // the last loss that this node has measured; it can be of an earlier outage
+	outageFacts
 }
 
-// describePromotion returns the event of a promotion. For a failover it also returns how long the outage has lasted so
-// far, which is negative if that is unknown.
-func describePromotion(c *status.Context, p promotion) (e eventlog.Event, lasted time.Duration) {
+// describePromotion returns the record of a promotion. isFailover is false for a handover.
+func describePromotion(c *status.Context, p promotion) (record schema.FailoverRecord, isFailover bool) {
 	t, r := c.Tree, c.Resource()
 	h := history.Read(t, r)
-	from, log, previous := p.from, p.log, p.previous
-	change := &eventlog.RoleChange{From: from, To: log.Host}
-	begun := schema.Lineage.For(r, log).Read(t).Stamp
-	e = eventlog.Event{Kind: eventlog.Failover, Time: c.Real.Add(-c.Age(begun)), Resources: []string{c.Res}, Host: log.Host, Failover: change}
-	takeover, isAutomatic := automaticFailover(t, r, change, previous.Log)
-	if _, isForced := failover.Accepted(t, r, log.Host, previous.Log); !isForced && !isAutomatic {
-		e.Kind, e.Text = eventlog.Handover, fmt.Sprintf("handover from %s to %s", from, log.Host)
-		return e, 0
+	record = schema.FailoverRecord{
+		Log: p.log.String(), Fork: p.previous.String(), At: schema.Lineage.For(r, p.log).Read(t).Stamp, From: p.from,
 	}
-	lostBytes := h.WrittenBeyond(from, log.Host)
-	contact := c.Contact(from)
-	if lostBytes > 0 {
-		change.LossBytes = &lostBytes
+	takeover, isAutomatic := automaticFailover(t, r, p.log.Host, p.previous.Log)
+	if _, isForced := failover.Accepted(t, r, p.log.Host, p.previous.Log); !isForced && !isAutomatic {
+		return record, false
 	}
+	record.Bytes = h.WrittenBeyond(p.from, p.log.Host)
 	if isAutomatic {
-		change.Automatic = true
-		change.Cause = status.TakeoverCauseText(takeover.Cause)
-		change.LossSeconds = seconds(takeover.MaxLoss)
-		e.Text = fmt.Sprintf("automatic failover from %s to %s, because %[1]s %[3]s. %s", from, log.Host, change.Cause, lossText(takeover.MaxLoss))
-		if takeover.Cause == schema.CauseSilence {
-			return e, max(contact.Silence, c.Age(takeover.At))
-		}
-		return e, c.Age(takeover.At)
+		record.Automatic = true
+		record.Cause = status.TakeoverCauseText(takeover.Cause)
+		record.Announced = takeover.MaxLoss
+		record.KeepsFlushed = takeover.MaxLoss == 0
+		record.Outage = p.outageUntil(c, record.At, c.Age(takeover.At)+p.detectionTime(c, takeover))
+		return record, true
 	}
-	loss := forcedLossOf(c, h, p)
-	change.Cause, change.LossSeconds = forcedCause(contact), loss.limit()
-	e.Text = fmt.Sprintf("forced failover from %s to %s; %[1]s %[3]s. %s", from, log.Host, change.Cause, loss.text(from))
-	if !contact.Heard {
-		return e, -1
-	}
-	return e, max(contact.Silence, c.Age(schema.Primary.Of(r).Read(t).Stamp))
+	estimate := c.EstimateLoss(p.from, record.Bytes, lostTime(*c, h, p))
+	designated := schema.Primary.Of(r).Read(t).Stamp
+	lossless := schema.Lossless.Of(r, c.Node).Read(t)
+	record.Cause = forcedCause(c.Contact(p.from))
+	record.Announced = estimate.Announced
+	record.Unseen = estimate.Unseen
+	record.KeepsFlushed = lossless.V && lossless.Stamp > designated
+	record.Outage = p.outageUntil(c, record.At, c.Age(designated))
+	return record, true
 }
 
-// automaticFailover returns the entry of the role record for a change whose old primary has written the log previous.
-func automaticFailover(t symlinktree.Reader, r symlinktree.Resource, change *eventlog.RoleChange, previous logfile.Name) (schema.Takeover, bool) {
-	record := failover.RoleRecord(t, r, []string{change.To})
+// estimateOf returns the loss that a record states.
+func estimateOf(record schema.FailoverRecord) loss.Estimate {
+	return loss.Estimate{Bytes: record.Bytes, Announced: record.Announced, Unseen: record.Unseen, KeepsFlushed: record.KeepsFlushed}
+}
+
+// automaticFailover returns the entry of the role record for a successor whose old primary has written the log previous.
+func automaticFailover(t symlinktree.Reader, r symlinktree.Resource, to string, previous logfile.Name) (schema.Takeover, bool) {
+	record := failover.RoleRecord(t, r, []string{to})
 	last, ok := failover.AutomaticOf(record)
-	return last, ok && record.Active() && last.To == change.To && last.At > schema.Lineage.For(r, previous).Read(t).Stamp
+	return last, ok && record.Active() && last.To == to && last.At > schema.Lineage.For(r, previous).Read(t).Stamp
 }
 
 func forcedCause(old status.Contact) string {
@@ -95,27 +92,6 @@ func forcedCause(old status.Contact) string {
 		return "was unreachable"
 	}
 	return "was still reachable"
-}
-
-// forcedLoss is what the new primary knows of the loss of a forced failover.
-type forcedLoss struct {
-	known   time.Duration // the writes that the old primary has reported, and the new one lacks; negative: of unknown age
-	unknown time.Duration // the time in which it can have written without a report
-}
-
-func forcedLossOf(c *status.Context, h *history.History, p promotion) (loss forcedLoss) {
-	t, r, from := c.Tree, c.Resource(), p.from
-	if lossless := schema.Lossless.Of(r, c.Node).Read(t); lossless.V && lossless.Stamp > schema.Primary.Of(r).Read(t).Stamp {
-		return loss
-	}
-	loss.known = lostTime(*c, h, p)
-	switch contact := c.Contact(from); {
-	case !contact.Heard:
-		loss.known = -1
-	case !contact.Ended && schema.IsPrimary.Of(r, from).Get(t):
-		loss.unknown = max(contact.Silence, time.Millisecond)
-	}
-	return loss
 }
 
 // lostTime returns an upper limit for the time in which the old primary has made the writes that the new one lacks.
@@ -132,60 +108,4 @@ func lostTime(c status.Context, h *history.History, p promotion) time.Duration {
 		return min(span, p.measured.Span)
 	}
 	return span
-}
-
-// limit returns the upper limit of the loss until the failover, in seconds; nil if there is none.
-func (l forcedLoss) limit() *float64 {
-	if l.known < 0 {
-		return nil
-	}
-	return seconds(l.known + l.unknown)
-}
-
-func (l forcedLoss) text(from string) string {
-	if l.known < 0 {
-		return "Writes were lost, and their age is unknown"
-	}
-	if l.unknown == 0 {
-		return lossText(l.known)
-	}
-	unknown := fmt.Sprintf("anything that %s has written since the last contact, %s earlier", from, roundedUp(l.unknown))
-	if l.known == 0 {
-		return "No loss is known, except " + unknown
-	}
-	return lossText(l.known) + ", and " + unknown
-}
-
-func lossText(most time.Duration) string {
-	if most == 0 {
-		return "No flushed write was lost"
-	}
-	return "At most " + roundedUp(most) + " of writes were lost"
-}
-
-// withRTO completes the event of a failover. If that is in the log already, it returns the event that follows it.
-func withRTO(e eventlog.Event, rto time.Duration, isRecorded bool) eventlog.Event {
-	change := *e.Failover
-	change.RTO = seconds(rto)
-	e.Failover = &change
-	if isRecorded {
-		e.Kind, e.Time = eventlog.Recovered, time.Time{}
-		e.Text = fmt.Sprintf("back in service on %s after an outage of %s", change.To, roundedUp(rto))
-	} else {
-		e.Text += ". Back in service after an outage of " + roundedUp(rto)
-	}
-	return e
-}
-
-func seconds(d time.Duration) *float64 {
-	s := math.Ceil(d.Seconds()*1000) / 1000
-	return &s
-}
-
-// roundedUp returns a duration in whole seconds, so that the failovers of one incident read the same.
-func roundedUp(d time.Duration) string {
-	if whole := max(1, math.Ceil(d.Seconds())); whole < 600 {
-		return fmt.Sprintf("%.0f s", whole)
-	}
-	return fmt.Sprintf("%.0f min", math.Ceil(d.Minutes()))
 }

@@ -57,7 +57,7 @@ func TestOutOfContact(t *testing.T) {
 // are missing here.
 func TestNewAddressKeepsPeerState(t *testing.T) {
 	s := newSet(t, "b")
-	s.NoteHeartbeat("b")
+	s.get("b").noteNews()
 	s.noteGreeting("b", feedPos{1, 7}, "")
 	s.get("b").noteRefused(9, 0)
 	setAddress(t, s, "b", "127.0.0.63:7777")

@@ -37,7 +37,7 @@ func TestSlowGreeting(t *testing.T) {
 	s := newSet(t, "b")
 	now := time.Now()
 	s.cfg.Now = func() time.Time { return now }
-	s.NoteHeartbeat("b")
+	s.get("b").noteNews()
 	for _, tt := range []struct{ off, way, want time.Duration }{
 		{-8 * time.Second, 9 * time.Second, 0},
 		{-8 * time.Second, time.Second, -8 * time.Second},

@@ -3,35 +3,9 @@ package peers
 import (
 	"time"
 
-	"mars/cluster/model/elapsed"
-	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
-
-// NoteHeartbeat notes a sign of life: the time link of the peer has changed.
-func (s *Set) NoteHeartbeat(name string) {
-	p := s.get(name)
-	if p == nil {
-		return
-	}
-	p.mu.Lock()
-	silent := p.lastNews.IsZero() || time.Since(p.lastNews) > s.cfg.AliveWindow
-	p.noteNews()
-	p.mu.Unlock()
-	if silent {
-		s.cfg.Wake()
-	}
-}
-
-// noteNews notes a sign of life, and the silence that it ends. mu of the peer is held.
-func (s *nodeState) noteNews() {
-	now := time.Now()
-	if now.Sub(s.lastNews) > status.FreshAge {
-		s.silentFrom, s.silentUntil = s.lastNews, now
-	}
-	s.lastNews = now
-}
 
 // HeardWithin reports for each peer whether there was contact with it within age.
 func (s *Set) HeardWithin(age time.Duration) map[string]bool {
@@ -194,63 +168,17 @@ func (s *Set) ReconnectedSince(name string, since time.Time) bool {
 	return p.connectedSince.After(since)
 }
 
-// Silences returns the peers with which this node has no fresh contact.
-func (s *Set) Silences() map[string]status.Silence {
-	silent := make(map[string]status.Silence)
-	for _, p := range s.all() {
-		p.mu.Lock()
-		calls := callsWhileSilent(time.Since(p.lastAsked), time.Since(p.lastNews), time.Since(p.failing),
-			func(within time.Duration) bool { return s.server.IsThere(p.name, within) })
-		if p.lastNews.IsZero() {
-			silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
-		} else if age := time.Since(p.lastNews); age > status.FreshAge {
-			silent[p.name] = status.Silence{For: age, Calls: calls}
-		}
-		p.mu.Unlock()
-	}
-	return silent
-}
-
-// callsWhileSilent reports whether a peer still sends requests although its heartbeats do not arrive. The arguments are
-// the ages of its last request, of its last heartbeat, and of the failure of the connection to it. The request must have
-// followed the failure: a peer that loses power may have sent requests long after its last heartbeat. So must an
-// acknowledgement of the peer: a tree stream counts as a request until it times out, also if the peer has lost power.
-func callsWhileSilent(request, heartbeat, failure time.Duration, acknowledged func(within time.Duration) bool) bool {
-	return request < status.FreshAge && heartbeat > status.FreshAge && request < failure &&
-		acknowledged(min(status.FreshAge, failure))
-}
-
-// newsDelay is how long it may take until a connected node learns of a write.
-const newsDelay = time.Second
-
-// NewsGap returns the greatest age of a write on host of which this node learns only now.
-func (s *Set) NewsGap(host string) time.Duration {
-	if host == s.cfg.Node {
-		return newsDelay
-	}
-	p := s.get(host)
-	if p == nil {
-		return elapsed.Unknown
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	complete := time.Now()
-	switch {
-	case time.Since(p.lastNews) > status.FreshAge:
-		complete = p.lastNews
-	case time.Since(p.silentUntil) < status.FreshAge:
-		complete = p.silentFrom
-	}
-	return min(time.Since(complete), elapsed.Unknown) + newsDelay
-}
-
 // maxBeatsReceived is how many heartbeats of other nodes a node has to receive during one of its own. In a larger cluster
 // each node sends only some of its heartbeats to the others, but enough for AliveWindow.
 const maxBeatsReceived = 20
 
 // SharesHeartbeat reports whether the heartbeat with this number is sent to the peers. The nodes take turns.
 func (s *Set) SharesHeartbeat(beat int) bool {
+	return (beat+s.heartbeatPhase)%s.sharedEvery() == 0
+}
+
+// sharedEvery returns n if a node sends each n-th heartbeat to its peers.
+func (s *Set) sharedEvery() int {
 	every := 1 + s.count()/maxBeatsReceived
-	every = min(every, max(1, int(s.cfg.AliveWindow/(3*s.cfg.Heartbeat))))
-	return (beat+s.heartbeatPhase)%every == 0
+	return min(every, max(1, int(s.cfg.AliveWindow/(3*s.cfg.Heartbeat))))
 }

@@ -49,7 +49,8 @@ type peer struct {
 
 // nodeState is what is known of a node. It stays when the address of the node changes.
 type nodeState struct {
-	lastNews time.Time // its last sign of life: a new time link, or a complete exchange; zero = never
+	lastNews time.Time // the last contact: a fresh heartbeat, or a complete exchange; zero = never
+	unproven unprovenBeats
 
 	silentFrom, silentUntil time.Time // its last silence that has ended
 	clockRead, clockReadAt  time.Time // what its clock showed when they were last compared, and when that was

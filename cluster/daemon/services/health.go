@@ -116,6 +116,8 @@ func (h *health) runCheck(ctx context.Context, t Target) verdict {
 		return verdict{}
 	case errors.Is(err, service.ErrCheckUnusable):
 		return verdict{unusable: true}
+	case errors.Is(err, service.ErrNotReady):
+		return verdict{fault: err.Error(), excused: true}
 	}
 	excused := seen.held || h.lacksNetwork.Load() || h.tests.IsFrozen(ctx)
 	return verdict{fault: err.Error(), excused: excused}

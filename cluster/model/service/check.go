@@ -22,6 +22,10 @@ const (
 // ErrCheckUnusable marks the result of a health check that could not be run. It tells nothing about the application.
 var ErrCheckUnusable = errors.New("cannot be run")
 
+// ErrNotReady marks the result of a health check whose application is alive, but serves no clients yet, as a database in
+// its crash recovery. That causes no restart, but the service does not count as started.
+var ErrNotReady = errors.New("finds the application not ready")
+
 // Check is the health check of a service, with its defaults filled in. The zero value stands for none.
 type Check struct {
 	Name    string

@@ -18,6 +18,8 @@ var (
 		"why H has not carried out `rejoin-KEY`")
 	LostTime = ofMember("resource-R/actual-H/lost-time", jsonType[MeasuredLoss]("JSON object"), marsd, Ours,
 		"the data at risk: the period in which an unreachable primary wrote the log that H lacks")
+	LastFailover = ofMember("resource-R/actual-H/last-failover", jsonType[FailoverRecord]("JSON object"), marsd, Ours,
+		"the last failover to H, from which marsd makes its events, also after a kill; since version 0.8")
 )
 
 // RoleHome is the member from which a failover or a drain has taken the primary role.
@@ -44,4 +46,23 @@ type MeasuredLoss struct {
 	From  string        `json:"from"`
 	Until value.Stamp   `json:"until"` // of the last length that the writer has published
 	Span  time.Duration `json:"span"`
+}
+
+// FailoverRecord is what a successor knew of a failover when it began its first log. A negative duration is unknown.
+type FailoverRecord struct {
+	Log       string      `json:"log"`  // that first log
+	Fork      string      `json:"fork"` // the position that it continues
+	At        value.Stamp `json:"at"`   // when it began
+	From      string      `json:"from"` // the old primary
+	Automatic bool        `json:"automatic,omitempty"`
+	Cause     string      `json:"cause"` // continues the name of the old primary
+
+	// The estimate of the loss: the log that is known to be lost, the time in which it was written, and the time in which
+	// the old primary can have written more.
+	Bytes        int64         `json:"bytes,omitempty"`
+	Announced    time.Duration `json:"announced,omitempty"`
+	Unseen       time.Duration `json:"unseen,omitempty"`
+	KeepsFlushed bool          `json:"keeps_flushed,omitempty"`
+
+	Outage time.Duration `json:"outage"` // how long the resource had been down at At
 }

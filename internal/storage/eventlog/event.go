@@ -32,11 +32,14 @@ type Event struct {
 	// Routine is set for what schedulers repeat all day, such as cron and snapshots.
 	Routine bool `json:"routine,omitempty"`
 
-	Condition string `json:"condition,omitempty"` // of a Problem or Solved; see docs/reference/CONDITIONS.md
+	Condition string `json:"condition,omitempty"` // of a Problem and of its end; see docs/reference/CONDITIONS.md
 	Severity  string `json:"severity,omitempty"`
 	Cause     string `json:"cause,omitempty"` // of an Action or a Problem
 
-	Failover *RoleChange     `json:"failover,omitempty"` // of a Handover, a Failover or Recovered
+	// Tested names the steps of a Drill. It is empty if the drill was interrupted, and in events of version 0.7.
+	Tested string `json:"tested,omitempty"`
+
+	Failover *RoleChange     `json:"failover,omitempty"` // of a Handover, a Failover, Recovered or LossMeasured
 	Gap      *Interval       `json:"gap,omitempty"`
 	Data     json.RawMessage `json:"data,omitempty"` // of a Measurement
 
@@ -56,13 +59,19 @@ const (
 	Failover    Kind = "failover"    // a node has become primary after a failure
 	Recovered   Kind = "recovered"   // the service runs again, long after its Failover
 	Problem     Kind = "problem"     // a warning or a critical condition has begun
-	Solved      Kind = "solved"      // it has ended
+	Solved      Kind = "solved"      // its end was observed
+	Unknown     Kind = "unknown"     // it cannot be observed any more, and may last
+	Deleted     Kind = "deleted"     // it has ended, because its resource, replica or node is gone
 	Drill       Kind = "drill"       // a failover test has ended
 	Started     Kind = "started"     // marsd has started
 	Stopped     Kind = "stopped"     // marsd has stopped
 	Gap         Kind = "gap"         // events of Node may be missing
 	Measurement Kind = "measurement" // figures for reports, which only a Filter that names the kind returns
 )
+
+// LossMeasured tells that the old primary of a Failover has returned, and has counted the writes that its successor
+// lacks. Its class is Conditions, because version 0.7 does not know it, and all nodes have to agree on the class.
+const LossMeasured Kind = "loss-measured"
 
 // Result tells how a command, an action or a drill has ended.
 type Result string
@@ -87,6 +96,10 @@ type RoleChange struct {
 	LossSeconds *float64 `json:"loss_seconds,omitempty"`
 	LossBytes   *int64   `json:"loss_bytes,omitempty"`
 	RTO         *float64 `json:"rto_seconds,omitempty"`
+	// Measured is set if the old primary has measured the loss. Otherwise it is an estimate of the new one.
+	Measured bool `json:"measured,omitempty"`
+	// Log is the first log of the new primary, which identifies a failover of a resource; since version 0.8.
+	Log string `json:"log,omitempty"`
 }
 
 // Interval is the time between two readings of the clock of a node.
@@ -116,11 +129,11 @@ const (
 var classes = []Class{Changes, Conditions, Routine, Measurements}
 
 // Limits has the bytes that each class can take on a node, for the events of all nodes together.
-var Limits = map[Class]int64{Changes: 16 << 20, Routine: 4 << 20, Conditions: 8 << 20, Measurements: 32 << 20}
+var Limits = map[Class]int64{Changes: 32 << 20, Routine: 4 << 20, Conditions: 8 << 20, Measurements: 96 << 20}
 
 // How long events are kept unless a setting says otherwise, and the least that it can say.
 const (
-	DefaultAge = 90 * 24 * time.Hour
+	DefaultAge = 400 * 24 * time.Hour // 13 months, so that an audit finds the whole last year
 	MinAge     = 24 * time.Hour
 )
 
@@ -140,6 +153,11 @@ func (k Kind) class() Class {
 		return Measurements
 	}
 	return Conditions
+}
+
+// isOfCondition reports whether events of the kind tell of the begin or the end of a problem.
+func (k Kind) isOfCondition() bool {
+	return k == Problem || k == Solved || k == Unknown || k == Deleted
 }
 
 // Concerns reports whether the event is about a resource.

@@ -18,14 +18,11 @@ func Fold(events []Event) []Event {
 	var folded []Event
 	open := make(map[incident]int) // the index in folded
 	for _, e := range events {
-		if e.Kind == Problem || e.Kind == Solved {
-			ended := Problem
-			if e.Kind == Problem {
-				ended = Solved
-			}
+		if e.Kind.isOfCondition() {
 			for key, i := range open { // a condition that has come back is another incident
 				isOld := e.ClusterTime().Sub(folded[i].ClusterTime()) > foldInterval
-				isEnded := key.kind == ended && key.host == e.Host && folded[i].Condition == e.Condition && overlap(folded[i], e)
+				hasChanged := key.kind != e.Kind && key.kind.isOfCondition()
+				isEnded := hasChanged && key.host == e.Host && folded[i].Condition == e.Condition && overlap(folded[i], e)
 				if isOld || isEnded {
 					delete(open, key)
 				}
@@ -45,7 +42,7 @@ func Fold(events []Event) []Event {
 			}
 			folded[i].Resources = append(folded[i].Resources, e.Resources...)
 			continue
-		case slices.Contains([]Kind{Problem, Solved, Action, Handover, Failover, Recovered}, e.Kind):
+		case e.Kind.isOfCondition(), slices.Contains([]Kind{Action, Handover, Failover, Recovered, LossMeasured}, e.Kind):
 			open[key] = len(folded)
 			e.Resources = slices.Clone(e.Resources)
 		}
@@ -71,7 +68,7 @@ func belongsTo(e, group Event) bool {
 	if e.ClusterTime().Sub(group.ClusterTime()) > foldInterval {
 		return false
 	}
-	return e.Kind == Problem || e.Kind == Solved || (e.Node == group.Node && !overlap(group, e))
+	return e.Kind.isOfCondition() || (e.Node == group.Node && !overlap(group, e))
 }
 
 // overlap reports whether two events share a resource, or both have none.
@@ -79,8 +76,11 @@ func overlap(a, b Event) bool {
 	return len(a.Resources)+len(b.Resources) == 0 || slices.ContainsFunc(b.Resources, a.Concerns)
 }
 
+// FailoverKinds has the kinds of events that Failovers needs.
+var FailoverKinds = []Kind{Failover, Recovered, LossMeasured}
+
 // Failovers returns the events of the kind Failover among sorted events. A failover whose service has started late gets
-// its RTO from the Recovered event that follows it.
+// its RTO from the Recovered event that follows it. The loss of a LossMeasured event replaces the estimate.
 func Failovers(events []Event) []Event {
 	var failovers []Event
 	for _, e := range events {
@@ -89,18 +89,34 @@ func Failovers(events []Event) []Event {
 		}
 		if e.Kind == Failover {
 			failovers = append(failovers, e)
-		}
-		if e.Kind != Recovered {
 			continue
 		}
 		for i, f := range slices.Backward(failovers) {
-			if f.Node == e.Node && overlap(f, e) {
-				completed := *f.Failover
-				completed.RTO = e.Failover.RTO
-				failovers[i].Failover = &completed
+			if e.completes(f) {
+				failovers[i].Failover = f.Failover.completedBy(e)
 				break
 			}
 		}
 	}
 	return failovers
+}
+
+// completes reports whether e has later figures of a failover.
+func (e Event) completes(failover Event) bool {
+	switch e.Kind {
+	case Recovered:
+		return e.Node == failover.Node && overlap(failover, e)
+	case LossMeasured:
+		return e.Node == failover.Failover.From && e.Failover.Log == failover.Failover.Log && overlap(failover, e)
+	}
+	return false
+}
+
+func (c RoleChange) completedBy(e Event) *RoleChange {
+	if e.Kind == Recovered {
+		c.RTO = e.Failover.RTO
+		return &c
+	}
+	c.LossSeconds, c.LossBytes, c.Measured = e.Failover.LossSeconds, e.Failover.LossBytes, true
+	return &c
 }

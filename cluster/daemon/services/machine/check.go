@@ -30,6 +30,9 @@ const (
 	exitNotFound      = 127
 )
 
+// exitNotReady is the exit code for service.ErrNotReady: EX_TEMPFAIL of sysexits.h.
+const exitNotReady = 75
+
 // outputDelay is how long the output of a check that has ended can stay open in a process that it has left behind.
 const outputDelay = 200 * time.Millisecond
 
@@ -156,6 +159,8 @@ func runCheck(ctx context.Context, program string, env []string) error {
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
+	case code == exitNotReady:
+		return fmt.Errorf("%w: %s", service.ErrNotReady, lastLineOr(output, state.String()))
 	case code == exitNotExecutable, code == exitNotFound:
 		return fmt.Errorf("%w: %s", service.ErrCheckUnusable, lastLineOr(output, state.String()))
 	}

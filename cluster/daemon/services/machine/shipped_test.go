@@ -102,7 +102,7 @@ func TestShippedPostgreSQLCheck(t *testing.T) {
 		testutil.Skip(t, "pg_isready is not installed")
 	}
 	for name, c := range map[string]struct{ dataDir, answer, want string }{
-		"recovery":            {"srv/db", errorResponse("57P03"), ""},
+		"recovery":            {"srv/db", errorResponse("57P03"), "not ready"},
 		"too many clients":    {"srv/db", errorResponse("53300"), ""},
 		"no access":           {"srv/db/15/main", errorResponse("28000"), ""},
 		"a killed server":     {"srv/db", refusal, "no response"},
