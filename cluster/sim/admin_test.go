@@ -149,6 +149,7 @@ func (n *node) environment(fs vfs.FS) control.Env {
 		},
 		Hostname:     func() (string, error) { return n.name, nil },
 		Now:          n.clock.now,
+		Daemon:       n.daemon,
 		FS:           fs,
 		IsMountPoint: func(string) (bool, error) { return true, nil },
 		Addresses:    func() ([]string, error) { return []string{n.ip}, nil },

@@ -47,6 +47,7 @@ type command struct {
 	answer
 	changed map[string]string // the former values of the links that it has written
 	judged  bool
+	truth   *trueFailover // of a failover whose device has appeared
 }
 
 func (c *command) String() string { return c.on.name + ": " + strings.Join(c.args, " ") }
@@ -212,6 +213,7 @@ func (m *model) judge(c *command) {
 	}
 	m.noteNamedLosses(c)
 	m.checkConsent(c)
+	m.checkCommandClaims(c)
 	if !c.declined() && namesLostBlocks.MatchString(c.text) {
 		m.corruption = nil
 	}

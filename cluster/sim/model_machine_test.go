@@ -15,6 +15,7 @@ import (
 	"mars/cluster/daemon/forward"
 	"mars/cluster/daemon/replica"
 	"mars/cluster/model/diskstate"
+	"mars/cluster/status"
 	"mars/device"
 	"mars/device/nbd"
 	"mars/internal/format/conf"
@@ -208,6 +209,20 @@ func (inc *incarnation) maintain(ctx context.Context, aliveWindow time.Duration)
 	}
 	env := inc.n.environment(poolFS{inc.fs, &inc.n.events})
 	controller.RunMaintenance(ctx, controller.Node{Tree: inc.node.Tree(), Env: env, Log: inc.n.w.logger(inc.n)}, settings)
+}
+
+// daemon replaces the lock file, from which marsadm reads what marsd has measured. Only scenarios have that.
+func (n *node) daemon() *status.Daemon {
+	inc := n.life()
+	if n.w.model == nil || inc == nil || inc.isDead() {
+		return nil
+	}
+	select {
+	case <-inc.node.Ready():
+		return inc.node.Daemon()
+	default:
+		return nil
+	}
 }
 
 // pool returns the pool of a node in a scenario.

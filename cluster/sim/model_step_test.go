@@ -123,6 +123,10 @@ func (m *model) perform(line string) {
 		m.followHint()
 	case "fail-over":
 		m.failOver(on(1))
+	case "ask-status":
+		m.askStatus(on(1))
+	case "claims":
+		m.expectClaims(f[1])
 	case "fall-back":
 		f = append(f, "0", "")
 		m.fallBack(on(1), number(2), f[3])

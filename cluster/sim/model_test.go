@@ -71,6 +71,7 @@ type model struct {
 type resourceState struct {
 	health       health
 	auto         autoModel
+	claims       claimsModel
 	pointsInTime pointInTimeModel
 	versions     []*version
 	heads        map[*node]*version // of each branch that can continue, by the node that has served it last
@@ -153,7 +154,7 @@ func (m *model) play() {
 
 // end lets the cluster recover, and checks what has remained of ended replicas.
 func (m *model) end() {
-	for _, stage := range []func(){m.renew, m.recover, m.checkInheritance, m.checkRetiredDisks, m.checkLeftovers, m.checkEvents} {
+	for _, stage := range []func(){m.renew, m.recover, m.checkInheritance, m.checkRetiredDisks, m.checkLeftovers, m.checkEvents, m.checkEventClaims} {
 		if !m.w.failed() {
 			stage()
 		}
@@ -190,6 +191,7 @@ func (m *model) observe() {
 			m.observeDevice(d)
 		}
 	}
+	m.observeOutage()
 	m.checkFence()
 	m.observeAttachments()
 	for _, c := range slices.Clone(m.commands) {
@@ -210,7 +212,9 @@ func (m *model) observeDevice(d *modelDevice) {
 		d.seen = true
 		old, head := m.latest, m.heads[m.latest]
 		m.notePromotion(old, d.n)
+		failover := m.pending(func(c *command) bool { return c.takesOver })
 		m.adopt(d.n, now)
+		m.noteTruth(failover, d.n, old, head)
 		m.noteSuccession(d.n, old, head)
 		m.checkClients(d, now)
 		return

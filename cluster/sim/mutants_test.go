@@ -341,7 +341,7 @@ func TestProductMutant(t *testing.T) {
 	}
 	tables := []map[string]struct{ scenario, rule string }{
 		rejoinMutants, handoverMutants, autoMutants, absenceMutants, identityMutants, serviceMutants, policyMutants, sectorMutants,
-		crowdMutants,
+		crowdMutants, lossMutants,
 	}
 	for _, table := range tables {
 		if m, ok := table[*productMutant]; ok {
