@@ -34,7 +34,7 @@ func newSources() (*sources, error) {
 		switch {
 		case err != nil:
 			return err
-		case entry.Name() == ".git" || entry.Name() == "testdata":
+		case entry.IsDir() && (entry.Name() == ".git" || entry.Name() == "testdata"): // in a worktree, .git is a file
 			return fs.SkipDir
 		case filepath.Ext(file) == ".go" && !strings.HasSuffix(file, "_test.go"):
 			pkg := filepath.Base(filepath.Dir(file))
