@@ -71,7 +71,7 @@ type Config struct {
 	NotifyHeartbeat string        // a URL that gets a request each minute while all is well; "" = none
 	NotifyDelay     time.Duration // how long a problem has to last before it is announced; 0 = a minute
 
-	EventsAge time.Duration // how long this node keeps the events of the cluster; 0 = 90 days
+	EventsAge time.Duration // how long this node keeps the events of the cluster; 0 = 400 days
 
 	Gossip bool // membership and hints by gossip; without it changes arrive later, and everything else works
 

@@ -83,7 +83,8 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command = "marsadm set-key " + from + " " + input.ShellWord(m.Reason.Arg(message.NodeKey))
 		l.commandHost = c.OrderingHost(to, others)
 	case code == message.TimedOut: // the machine answers, but no message of marsd arrives
-		l.running = true
+		// The kernel also answers for a frozen marsd, so only a heartbeat or a call shows that marsd runs.
+		l.running = !c.Silent(to) || c.measured().contactsUs(to)
 		l.commandHost = from
 		l.hint = timeoutHint(to)
 		l.command = fullSizePing(ping)

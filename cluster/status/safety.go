@@ -27,6 +27,9 @@ type Safety struct {
 	// SilentLossBytes is the log that the best unreachable copy lacks by its last report, if no other copy can be
 	// promoted.
 	SilentLossBytes int64 `json:"silent_loss_bytes,omitzero"`
+
+	// SiteLoss is Loss if the whole site of the primary is lost; nil unless that site has further copies.
+	SiteLoss *Fact `json:"site_loss,omitempty"`
 }
 
 // Fact is one answer of Safety.
@@ -104,6 +107,10 @@ func (c safetyCheck) safety(r ResourceSummary, problems []Finding) Safety {
 		s.Loss = l.Fact
 		s.LossBytes = l.bytes
 		s.SilentLossBytes = l.silentBytes
+		s.SiteLoss = c.siteLoss(r, copies)
+		if s.SiteLoss != nil && s.SiteLoss.Text != s.Loss.Text {
+			s.Loss.Detail += ". If the whole site of the primary is lost: " + s.SiteLoss.Detail
+		}
 		s.Past = c.pitrFact(r)
 		s.Archive = archiveFact(r, problems)
 	}

@@ -2,8 +2,10 @@ package status
 
 import (
 	"slices"
+	"time"
 
 	"mars/cluster/model/failover"
+	"mars/cluster/model/pool"
 	"mars/internal/format/schema"
 	"mars/internal/sys/lists"
 )
@@ -23,9 +25,59 @@ type DataAtRisk struct {
 // youngestWrite is the least age of a write that is at risk, in seconds. An age of 0 means that none is.
 const youngestWrite = 0.001
 
-// DataAtRisk returns the data at risk of the resource. It costs much less than a Report.
-func (c *Context) DataAtRisk() DataAtRisk {
-	risk := DataAtRisk{Target: c.rpoTarget()}
+// DataAtRisk returns the data at risk if the primary is lost. It costs much less than a Report.
+func (c *Context) DataAtRisk() DataAtRisk { return c.riskWithout(nil) }
+
+// SiteDataAtRisk returns the data at risk if the whole site of the primary is lost. applies is false unless the primary
+// has a site, and the cluster has another one.
+func (c *Context) SiteDataAtRisk() (risk DataAtRisk, applies bool) {
+	neighbours, applies := c.neighboursOfPrimary()
+	if !applies {
+		return DataAtRisk{}, false
+	}
+	return c.riskWithout(neighbours), true
+}
+
+// neighboursOfPrimary returns the other members that would be lost with the site of the primary. A member without a
+// site counts among them, because nothing shows that it would survive.
+func (c *Context) neighboursOfPrimary() (neighbours []string, hasSites bool) {
+	primary := c.designatedOrLast()
+	site := pool.SiteOf(c.Tree, primary)
+	isElsewhere := func(host string) bool {
+		other := pool.SiteOf(c.Tree, host)
+		return other != "" && other != site
+	}
+	if site == "" || !slices.ContainsFunc(Hosts(c.Tree), isElsewhere) {
+		return nil, false
+	}
+	return lists.Filter(Members(c.Tree, c.Res), func(m string) bool { return m != primary && !isElsewhere(m) }), true
+}
+
+// lossWithout is loss if some other members fail together with the primary.
+func (c safetyCheck) lossWithout(lost []string, r ResourceSummary, copies *CopiesReport) possibleLoss {
+	left := *copies
+	left.Replicas = lists.Filter(copies.Replicas, func(x CopyReport) bool { return !slices.Contains(lost, x.Host) })
+	r.Members = lists.Filter(r.Members, func(m MemberSummary) bool { return m.Primary || !slices.Contains(lost, m.Host) })
+	return c.loss(r, &left)
+}
+
+// siteLoss returns the data at risk if the whole site of the primary is lost; nil unless that would cost further copies.
+func (c safetyCheck) siteLoss(r ResourceSummary, copies *CopiesReport) *Fact {
+	neighbours, _ := c.neighboursOfPrimary()
+	switch len(neighbours) {
+	case 0:
+		return nil
+	case len(r.Members) - 1:
+		return new(fact(FactRisk, "all copies", "no member is at another site"))
+	}
+	return new(c.lossWithout(neighbours, r, copies).Fact)
+}
+
+// riskWithout returns the data at risk if some other members fail together with the primary.
+func (c *Context) riskWithout(lost []string) DataAtRisk {
+	limits := failover.Limits(c.Tree, c.Resource())
+	survivorConfirms := limits.Sync > len(lost) // otherwise the lost members alone can have confirmed a FLUSH
+	risk := DataAtRisk{Target: c.rpoTarget(survivorConfirms, limits.MaxLoss)}
 	if c.TreeFault(c.Node) != "" {
 		return risk
 	}
@@ -33,9 +85,9 @@ func (c *Context) DataAtRisk() DataAtRisk {
 	roles := ResourceSummary{Members: lists.Map(members, func(m string) MemberSummary {
 		return MemberSummary{Host: m, Primary: slices.Contains(primaries, m), Silent: c.Silent(m)}
 	})}
-	l := safetyCheck{c}.loss(roles, c.Copies())
+	l := safetyCheck{c}.lossWithout(lost, roles, c.Copies())
 	primary := c.designatedOrLast()
-	onlyUnflushed := c.confirmsFlushes(primary) // these writes do not count
+	onlyUnflushed := survivorConfirms && c.confirmsFlushes(primary) // these writes do not count
 	lacksWrites := (l.bytes != nil && *l.bytes > 0) || l.silentBytes > 0
 	switch {
 	case lacksWrites && onlyUnflushed:
@@ -60,14 +112,16 @@ func (c *Context) DataAtRisk() DataAtRisk {
 	return risk
 }
 
-// rpoTarget returns how many seconds of writes may be at risk: none in mode sync, else max-loss, else the warning limit
-// of the lag.
-func (c *Context) rpoTarget() float64 {
-	switch limits := failover.Limits(c.Tree, c.Resource()); {
-	case limits.Sync > 0:
+// rpoTarget returns how many seconds of writes may be at risk: the key rpo, else none in mode sync, else max-loss, else
+// the warning limit of the lag.
+func (c *Context) rpoTarget(isSync bool, maxLoss time.Duration) float64 {
+	switch chosen := schema.RPO.Of(c.Resource()).Get(c.Tree); {
+	case chosen > 0:
+		return float64(chosen)
+	case isSync:
 		return 0
-	case limits.MaxLoss > 0:
-		return limits.MaxLoss.Seconds()
+	case maxLoss > 0:
+		return maxLoss.Seconds()
 	}
 	return c.ResourceLimits().Lag.Warn
 }

@@ -23,7 +23,7 @@ func TestFullLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	began, count := time.Now().Add(-80*24*time.Hour), 0
+	began, count := time.Now().Add(-160*24*time.Hour), 0
 	for _, sample := range []eventlog.Event{
 		{Kind: eventlog.Command, Text: "marsadm resize", Command: "resize", Program: "marsadm", User: "alice", Result: eventlog.Succeeded},
 		{Kind: eventlog.Command, Text: "marsadm cron", Command: "cron", Program: "marsadm", User: "root", Routine: true},

@@ -61,7 +61,7 @@ func (o *observer) look(c *status.Context) bool {
 	c = o.Status() // after noteChanges, so that no change is missed
 	resources := lists.Filter(status.Resources(c.Tree), func(res string) bool { return status.Exists(c.Tree, res) })
 	o.watch.Observe(Observation{Now: time.Since(o.started), Time: o.Now(), Cluster: schema.UUID.Get(c.Tree),
-		Summary: c.Summary(resources), Failovers: o.failovers})
+		Summary: c.Summary(resources), OutcomeOf: c.OutcomeOf, Failovers: o.failovers})
 	o.cost = time.Since(o.lookedAt)
 	return true
 }

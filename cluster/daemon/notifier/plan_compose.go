@@ -3,6 +3,7 @@ package notifier
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -31,17 +32,20 @@ func (w *watch) compose(list []news, before, after schema.Ledger) *message.Notic
 		case message.NoticeFailover:
 			failovers = append(failovers, n.failover)
 		case message.NoticeResolved:
-			m.Resolved = append(m.Resolved, w.endText(n.key, before.Open[n.key]))
+			m.Resolved = append(m.Resolved, solvedText(n, before.Open[n.key]))
+		case message.NoticeDeleted:
+			m.Deleted = append(m.Deleted, deletedText(n, before.Open[n.key]))
 		default:
 			m.Problems = appendNew(m.Problems, w.topics[n.key].problems)
 		}
 	}
+	m.Unknown = w.unknownTexts(after)
 	m.Failovers = groupFailovers(failovers)
 	slices.SortStableFunc(m.Problems, func(a, b message.Problem) int { return cmp.Compare(rank(b.Level), rank(a.Level)) })
 	m.Kind = kindOf(list)
 	m.Level = levelOf(m)
 	m.Subject = clip("MARS "+headline(m), maxSubject)
-	omitted := truncate(&m.Problems) + truncate(&m.Failovers) + truncate(&m.Resolved)
+	omitted := truncate(&m.Problems) + truncate(&m.Failovers) + truncate(&m.Resolved) + truncate(&m.Deleted) + truncate(&m.Unknown)
 	m.Text = w.text(m, omitted, len(after.Open))
 	return m
 }
@@ -69,15 +73,34 @@ func truncate[T any](list *[]T) (omitted int) {
 	return omitted
 }
 
-func (w *watch) endText(key string, told schema.ToldProblem) string {
-	inCluster := slices.ContainsFunc(w.Summary.Nodes, func(n status.NodeSummary) bool { return n.Host == told.Host })
+func solvedText(n news, told schema.ToldProblem) string {
+	text := cmp.Or(told.Text, n.key)
 	switch {
-	case key != nodeKey(outageKind, told.Host):
-		return clip(cmp.Or(told.Text, key), maxText)
-	case inCluster:
-		return clip(told.Host+" is reachable again", maxText)
+	case n.key == nodeKey(outageKind, told.Host):
+		text = told.Host + " is reachable again"
+	case n.cause != "":
+		text += " (" + n.cause + ")"
 	}
-	return clip(told.Host+" is no longer in the cluster", maxText)
+	return clip(text, maxText)
+}
+
+func deletedText(n news, told schema.ToldProblem) string {
+	if n.key == nodeKey(outageKind, told.Host) {
+		return clip(n.cause, maxText)
+	}
+	return clip(n.cause+", which ends this problem: "+cmp.Or(told.Text, n.key), maxText)
+}
+
+// unknownTexts describes the open problems that cannot be observed now. They cause no message of their own, because the
+// outage that hides them does.
+func (w *watch) unknownTexts(ledger schema.Ledger) (texts []string) {
+	for _, key := range slices.Sorted(maps.Keys(ledger.Open)) {
+		told := ledger.Open[key]
+		if outcome := w.outcomeOf(key, told); outcome.Kind == status.OutcomeUnknown {
+			texts = append(texts, clip(outcome.Cause+", so this problem may last: "+cmp.Or(told.Text, key), maxText))
+		}
+	}
+	return texts
 }
 
 func groupFailovers(list []SeenFailover) (groups []message.Failover) {
@@ -116,7 +139,7 @@ func rank(level string) int {
 }
 
 func kindOf(list []news) message.NoticeKind {
-	for _, kind := range []message.NoticeKind{message.NoticeProblem, message.NoticeFailover, message.NoticeReminder} {
+	for _, kind := range []message.NoticeKind{message.NoticeProblem, message.NoticeFailover, message.NoticeReminder, message.NoticeDeleted} {
 		if slices.ContainsFunc(list, func(n news) bool { return n.kind == kind }) {
 			return kind
 		}
@@ -128,7 +151,7 @@ func levelOf(m *message.Notice) string {
 	switch {
 	case len(m.Problems) > 0 && m.Problems[0].Level != status.Warning.String():
 		return status.Critical.String()
-	case len(m.Problems)+len(m.Failovers) > 0:
+	case len(m.Problems)+len(m.Failovers)+len(m.Deleted) > 0:
 		return status.Warning.String()
 	}
 	return status.Info.String()
@@ -142,6 +165,8 @@ func headline(m *message.Notice) string {
 	switch {
 	case m.Kind == message.NoticeResolved:
 		return "RESOLVED: " + m.Resolved[0] + andMore(len(m.Resolved))
+	case m.Kind == message.NoticeDeleted:
+		return "DELETED: " + m.Deleted[0] + andMore(len(m.Deleted))
 	case m.Kind == message.NoticeFailover:
 		return "FAILOVER: " + m.Failovers[0].Text + andMore(len(m.Failovers))
 	case m.Kind == message.NoticeReminder:
@@ -171,6 +196,12 @@ func (w *watch) text(m *message.Notice, omitted, open int) string {
 	for _, text := range m.Resolved {
 		paragraphs = append(paragraphs, "RESOLVED "+text)
 	}
+	for _, text := range m.Deleted {
+		paragraphs = append(paragraphs, "DELETED "+text)
+	}
+	for _, text := range m.Unknown {
+		paragraphs = append(paragraphs, "UNKNOWN "+text)
+	}
 	if omitted > 0 {
 		paragraphs = append(paragraphs, fmt.Sprintf("%d more are left out: see marsadm status and marsadm events.", omitted))
 	}
@@ -179,7 +210,7 @@ func (w *watch) text(m *message.Notice, omitted, open int) string {
 			paragraphs = append(paragraphs, problemText("NOTE", note))
 		}
 	}
-	if m.Kind == message.NoticeResolved && open > 0 {
+	if len(m.Problems)+len(m.Failovers) == 0 && open > 0 {
 		paragraphs = append(paragraphs, wording.Count(open, "other problem remains", "other problems remain")+": see marsadm status.")
 	}
 	return strings.Join(append(paragraphs, signature(m)), "\n\n")

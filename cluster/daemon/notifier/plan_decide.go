@@ -27,6 +27,7 @@ type news struct {
 	kind     message.NoticeKind
 	key      string       // of a topic
 	failover SeenFailover // of KindFailover
+	cause    string       // of an end: what was deleted, if anything
 
 	due    time.Duration // it is not announced earlier
 	latest time.Duration // until then it waits for other news
@@ -120,11 +121,12 @@ func (w *watch) newFailovers(ledger schema.Ledger) (list []news) {
 	return list
 }
 
-// endedProblems returns the announced problems that are gone. Their end waits for the problems that can follow them.
+// endedProblems returns the announced problems that are solved or deleted. Their end waits for the problems that can follow them.
 func (w *watch) endedProblems(ledger schema.Ledger) (list []news) {
 	for _, key := range slices.Sorted(maps.Keys(ledger.Open)) {
-		_, unknown := w.silence[ledger.Open[key].Host] // its problems are out of sight
-		if w.topics[key] != nil || w.expected[key] || unknown {
+		outcome := w.outcomeOf(key, ledger.Open[key])
+		kind, hasEnded := endKinds[outcome.Kind]
+		if !hasEnded {
 			delete(w.gone, key)
 			continue
 		}
@@ -132,7 +134,7 @@ func (w *watch) endedProblems(ledger schema.Ledger) (list []news) {
 			w.gone[key] = w.Now
 		}
 		due := w.gone[key] + w.endDelay()
-		list = append(list, news{kind: message.NoticeResolved, key: key, due: due, latest: due + w.delay})
+		list = append(list, news{kind: kind, key: key, cause: outcome.Cause, due: due, latest: due + w.delay})
 	}
 	return list
 }
@@ -147,12 +149,12 @@ func (w *watch) record(ledger schema.Ledger, list []news) schema.Ledger {
 		switch n.kind {
 		case message.NoticeFailover:
 			next.Failovers[n.failover.Node] = n.failover.markAfter(next)
-		case message.NoticeResolved:
+		case message.NoticeResolved, message.NoticeDeleted:
 			delete(next.Open, n.key)
 		default:
 			t := w.topics[n.key]
 			next.Open[n.key] = schema.ToldProblem{Host: t.host, Text: clip(t.problems[0].Text, maxToldText),
-				Critical: t.critical, Resources: t.resources, Time: w.Time.Unix()}
+				Critical: t.critical, Resources: t.resources, Names: t.resourceNames(), Time: w.Time.Unix()}
 		}
 	}
 	return next

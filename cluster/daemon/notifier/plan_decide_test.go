@@ -103,6 +103,12 @@ func observe(at time.Duration, facts []fact) Observation {
 	o := Observation{Now: uptime + at, Time: epoch.Add(at), Summary: &status.Summary{
 		Nodes:     []status.NodeSummary{{Host: "a", State: "alive"}, {Host: "b", State: "alive"}, {Host: "c", State: "alive"}},
 		Resources: []status.ResourceSummary{{Resource: "r0", Members: []status.MemberSummary{{Host: "b"}}}}}}
+	o.OutcomeOf = func(_, host, _ string, _ time.Duration) status.Outcome {
+		if n := slices.IndexFunc(o.Summary.Nodes, func(n status.NodeSummary) bool { return n.Host == host && n.State != "alive" }); n >= 0 {
+			return status.Outcome{Kind: status.OutcomeUnknown, Cause: host + " is unreachable"}
+		}
+		return status.Outcome{Kind: status.OutcomeSolved}
+	}
 	for _, f := range facts {
 		f(at, &o)
 	}

@@ -64,10 +64,19 @@ func copyOf[V any](from map[string]V) map[string]V {
 	return to
 }
 
-// shorten returns a smaller ledger: first without texts, then with fewer problems, then with fewer failovers. A node
-// that continues with it repeats what is missing. ok is false if nothing is left to remove.
+// shorten returns a smaller ledger: first without the names of resources, then without texts, then with fewer problems,
+// then with fewer failovers. A node that continues with it repeats what is missing. ok is false if nothing is left to
+// remove.
 func shorten(ledger schema.Ledger) (shorter schema.Ledger, ok bool) {
 	shorter = clone(ledger)
+	for key, told := range shorter.Open {
+		ok = ok || len(told.Names) > 0
+		told.Names = nil
+		shorter.Open[key] = told
+	}
+	if ok {
+		return shorter, true
+	}
 	for key, told := range shorter.Open {
 		ok = ok || told.Text != ""
 		told.Text = ""

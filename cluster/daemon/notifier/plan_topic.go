@@ -31,6 +31,8 @@ const outageKind = "down"
 
 func nodeKey(kind, node string) string { return kind + " " + node }
 
+func problemKey(p status.Problem) string { return nodeKey(p.Condition, p.Host) }
+
 // situation is a summary, sorted for notifications.
 type situation struct {
 	topics   map[string]*topic // by key
@@ -55,6 +57,9 @@ func newSituation(sum *status.Summary) *situation {
 	}
 	folded := sum.Fold()
 	for _, p := range folded {
+		for _, part := range p.Parts {
+			s.expected[problemKey(part)] = true // it lasts as a part of another problem
+		}
 		if p.Incident != nil {
 			s.addIncident(p)
 		}
@@ -108,7 +113,7 @@ func (s *situation) addNodeTopic(kind, node string, problem message.Problem) *to
 }
 
 func (s *situation) addProblem(p status.FoldedProblem) {
-	key := p.Condition + " " + p.Host
+	key := problemKey(p.Problem)
 	switch {
 	case s.isExpected(p.Problem):
 		s.expected[key] = true

@@ -28,7 +28,8 @@ type Observation struct {
 	Time      time.Time     // by the wall clock
 	Cluster   string
 	Summary   *status.Summary
-	Failovers []SeenFailover // in the order of their arrival
+	OutcomeOf status.OutcomeFunc // of the problems that Summary does not have any more
+	Failovers []SeenFailover     // in the order of their arrival
 }
 
 // watch remembers since when problems and failovers have been seen. One serves all destinations of a node.

@@ -16,6 +16,8 @@ type Notice struct {
 	Problems  []Problem  `json:"problems,omitempty"`
 	Failovers []Failover `json:"failovers,omitempty"`
 	Resolved  []string   `json:"resolved,omitempty"`
+	Deleted   []string   `json:"deleted,omitempty"` // problems that have ended with their resource, replica or node
+	Unknown   []string   `json:"unknown,omitempty"` // announced problems that the sender cannot observe now
 }
 
 // NoticeKind is the most important reason for a message.
@@ -25,6 +27,7 @@ type NoticeKind string
 const (
 	NoticeProblem  NoticeKind = "problem"
 	NoticeFailover NoticeKind = "failover"
+	NoticeDeleted  NoticeKind = "deleted"
 	NoticeResolved NoticeKind = "resolved"
 	NoticeReminder NoticeKind = "reminder"
 	NoticeTest     NoticeKind = "test"

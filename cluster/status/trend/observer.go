@@ -71,14 +71,15 @@ type observer struct {
 	last           map[Series]Sample
 	severities     map[problem]status.Severity // the worst one of each open condition that this observer has seen
 	causes         map[problem]string          // of the conditions that have begun, until the event log has them
-	worsened       []Event                     // open conditions whose severity has risen, until the event log has them
+	unobserved     map[problem]bool            // open conditions that were reported as unknown
+	changed        []Event                     // news of conditions that stay open, until the event log has them
 }
 
 // newObserver continues from the recorded state.
 func newObserver(t *Trend) *observer {
 	o := &observer{open: openProblems(t.events), pending: make(map[problem]time.Time), primary: make(map[string]string),
 		withoutPrimary: make(map[string]time.Time), failedOver: make(map[string]int64), last: make(map[Series]Sample),
-		severities: make(map[problem]status.Severity), causes: make(map[problem]string)}
+		severities: make(map[problem]status.Severity), causes: make(map[problem]string), unobserved: make(map[problem]bool)}
 	for _, e := range t.events {
 		switch e.Kind {
 		case RoleChanged:
@@ -100,7 +101,7 @@ func newObserver(t *Trend) *observer {
 
 // observe compares a report with the previous one and returns samples and events.
 func (o *observer) observe(
-	r *status.Report, members []status.MemberSummary, findings []status.Finding, now time.Time,
+	r *status.Report, members []status.MemberSummary, findings []status.Finding, outcomeOf status.OutcomeFunc, now time.Time,
 ) (map[Series]Sample, []Event) {
 	current := samples(members, r.Resource, now)
 	events := append(o.failovers(r), o.role(r, now)...)
@@ -122,7 +123,7 @@ func (o *observer) observe(
 		}
 		o.last[s] = c
 	}
-	return current, append(events, o.problems(r.Resource, findings, now)...)
+	return current, append(events, o.problems(r.Resource, findings, outcomeOf, now)...)
 }
 
 // failovers returns the automatic failovers that are not recorded yet, also those during which this node was down.
@@ -173,7 +174,7 @@ func (o *observer) role(r *status.Report, now time.Time) []Event {
 }
 
 // problems returns events for the conditions of a resource ("": the node) that have begun or ended.
-func (o *observer) problems(resource string, findings []status.Finding, now time.Time) []Event {
+func (o *observer) problems(resource string, findings []status.Finding, outcomeOf status.OutcomeFunc, now time.Time) []Event {
 	var events []Event
 	there := make(map[problem]bool)
 	for _, f := range status.Problems(findings) {
@@ -217,16 +218,42 @@ func (o *observer) problems(resource string, findings []status.Finding, now time
 		if p.resource != resource || there[p] {
 			continue
 		}
-		delete(o.open, p)
-		delete(o.severities, p)
-		end := Event{Time: now, Resource: resource, Host: p.host, Kind: endKind[e.Kind], Condition: e.Condition, Text: "solved: " + e.Text}
-		if text, ok := endTexts[end.Kind]; ok {
-			end.Text = fmt.Sprintf(text, p.host)
+		switch outcome := outcomeOf(resource, p.host, e.Condition, now.Sub(e.Time)); outcome.Kind {
+		case status.OutcomeLasts:
+		case status.OutcomeUnknown:
+			o.noteUnobserved(p, outcome, now)
+		default:
+			events = append(events, o.end(p, outcome, now))
 		}
-		events = append(events, end)
 	}
 	slices.SortStableFunc(events, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	return events
+}
+
+// end forgets an open condition, and returns its last event.
+func (o *observer) end(p problem, outcome status.Outcome, now time.Time) Event {
+	begin := o.open[p]
+	delete(o.open, p)
+	delete(o.severities, p)
+	delete(o.unobserved, p)
+	return outcomeEvent(begin, outcome, now)
+}
+
+// outcomeEvent returns the event that tells what has become of a condition.
+func outcomeEvent(begin Event, outcome status.Outcome, now time.Time) Event {
+	e := Event{Time: now, Resource: begin.Resource, Host: begin.Host, Condition: begin.Condition}
+	switch outcome.Kind {
+	case status.OutcomeUnknown:
+		e.Kind, e.Text = ProblemUnknown, "unknown, because "+outcome.Cause+": "+begin.Text
+	case status.OutcomeDeleted:
+		e.Kind, e.Text = ProblemDeleted, "ended, because "+outcome.Cause+": "+begin.Text
+	default:
+		e.Kind, e.Text = endKind[begin.Kind], "solved: "+begin.Text
+	}
+	if text, ok := endTexts[e.Kind]; ok {
+		e.Text = fmt.Sprintf(text, e.Host)
+	}
+	return e
 }
 
 // nextConfirmation returns when the next report can confirm a change; zero: no change is waiting.

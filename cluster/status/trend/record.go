@@ -147,7 +147,7 @@ func (r *Recorder) checkDue(c *status.Context, changed map[string]bool, ok, all 
 			r.due = l.next
 		}
 	}
-	events = append(events, r.endRemoved(names, current, now)...)
+	events = append(events, r.endRemoved(c, names, current)...)
 	r.queue.Record(r.o.forEventLog(events)...)
 	return r.w.Append(now, current, slices.DeleteFunc(events, onlyInEventLog))
 }
@@ -199,12 +199,12 @@ func (r *Recorder) check(c *status.Context, res string, l *schedule) (map[Series
 	}()
 	if res == "" {
 		l.next = now.Add(Step)
-		return nil, r.o.problems("", c.NodeFindings(c.NodeReport()), now)
+		return nil, r.o.problems("", c.NodeFindings(c.NodeReport()), c.OutcomeOf, now)
 	}
 	report := c.Report(c.Node)
 	findings := c.Findings(report)
 	r.risk.sample(c)
-	samples, events := r.o.observe(report, c.MemberSummaries(report), findings, now)
+	samples, events := r.o.observe(report, c.MemberSummaries(report), findings, c.OutcomeOf, now)
 	l.next = now.Add(pauseAfter(samples, findings))
 	if again := l.recorded.Add(Step); now.Before(again) && again.Sub(now) <= Step {
 		if again.Before(l.next) {
@@ -248,7 +248,8 @@ func pauseAfter(samples map[Series]Sample, findings []status.Finding) time.Durat
 }
 
 // endRemoved ends the series and the conditions of resources that this node does not have any more.
-func (r *Recorder) endRemoved(names []string, current map[Series]Sample, now time.Time) []Event {
+func (r *Recorder) endRemoved(c *status.Context, names []string, current map[Series]Sample) []Event {
+	now := c.Real
 	here := make(map[string]bool, len(names))
 	for _, res := range names {
 		here[res] = true
@@ -260,7 +261,7 @@ func (r *Recorder) endRemoved(names []string, current map[Series]Sample, now tim
 			delete(r.o.last, s)
 		}
 	}
-	return r.o.endProblems(here, now)
+	return r.o.endProblems(c.Node, here, c.OutcomeOf, now)
 }
 
 // Close writes what is left, and closes the file of a recorder that does not run.

@@ -33,7 +33,7 @@ func TestEvents(t *testing.T) {
 	now := start
 	look := func(findings ...status.Finding) map[Series]Sample {
 		now = now.Add(confirmAfter)
-		s, e := o.observe(report, members, findings, now)
+		s, e := o.observe(report, members, findings, allSolved, now)
 		events = append(events, e...)
 		return s
 	}
@@ -79,7 +79,7 @@ r0 a problem-gone: solved: full
 
 	// A restarted marsd does not record the same events again.
 	o = newObserver(&Trend{events: events})
-	if _, again := o.observe(report, members, nil, start); len(again) != 0 {
+	if _, again := o.observe(report, members, nil, allSolved, start); len(again) != 0 {
 		t.Errorf("events after a restart: %s", eventText(again))
 	}
 }
@@ -218,7 +218,7 @@ func TestFailoverEvents(t *testing.T) {
 	r := &status.Report{Resource: "r0", AutoFailover: &status.AutoFailoverReport{
 		Takeovers: []status.TakeoverReport{{From: "a", To: "b", Time: start, Cause: "disk", MaxLoss: 5}}}}
 	o := newObserver(&Trend{})
-	_, events := o.observe(r, nil, nil, start)
+	_, events := o.observe(r, nil, nil, allSolved, start)
 	for _, later := range []*observer{o, newObserver(&Trend{events: events})} {
 		events = append(events, later.failovers(r)...)
 	}

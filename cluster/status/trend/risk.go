@@ -50,7 +50,7 @@ func (s *riskSampler) begin(c *status.Context, changed map[string]bool, all bool
 	s.cpuSpent = max(0, s.cpuSpent-(s.now-s.previous)/cpuShare)
 	if s.now-s.previous > longestPause {
 		for res := range s.sampled {
-			s.add(res, s.previous, status.DataAtRisk{})
+			s.add(res, s.previous, status.DataAtRisk{}, status.DataAtRisk{})
 		}
 		all = true
 	}
@@ -69,31 +69,45 @@ func (s *riskSampler) markStale(res string) {
 	if _, isStale := s.stale[res]; !isStale {
 		s.stale[res] = s.previous
 		s.meter.Changed(res, s.previous)
+		s.meter.Changed(res+siteSuffix, s.previous)
 	}
 }
 
 // sample takes a sample of the resource of the context, and dates it at the beginning of the step.
 func (s *riskSampler) sample(c *status.Context) {
 	isMember := status.IsMember(c.Tree, c.Res, c.Node)
-	isPrimary := isMember && schema.DesignatedOrLast(c.Tree, c.Resource()) == c.Node
+	isBeingDeleted := schema.Deleting.Of(c.Resource()).Exists(c.Tree) // its copies go on purpose
+	isPrimary := isMember && !isBeingDeleted && schema.DesignatedOrLast(c.Tree, c.Resource()) == c.Node
 	s.markStale(c.Res)
+	var risk, siteRisk status.DataAtRisk
+	hasSites := false
+	if isPrimary || (isMember && s.notify != nil) {
+		risk = c.DataAtRisk()
+	}
+	if isPrimary {
+		siteRisk, hasSites = c.SiteDataAtRisk()
+	}
 	id := schema.ResourceID.Of(c.Resource()).Get(c.Tree)
-	if !isPrimary || id != s.ids[c.Res] { // a resource can be deleted and created between two samples
+	hasEnded := !isPrimary || id != s.ids[c.Res] // a resource can be deleted and created between two samples
+	if hasEnded {
 		s.meter.End(c.Res, s.now)
 		delete(s.ids, c.Res)
 	}
-	if isPrimary && !isBeingCreated(c) {
-		s.meter.Begin(c.Res, s.now, func() (time.Duration, bool) { return resourceAge(c) })
-		s.ids[c.Res] = id
+	if hasEnded || !hasSites {
+		s.meter.End(c.Res+siteSuffix, s.now)
 	}
-	var risk status.DataAtRisk
-	if isPrimary || (isMember && s.notify != nil) {
-		risk = c.DataAtRisk()
+	if isPrimary && !isBeingCreated(c) {
+		age := func() (time.Duration, bool) { return resourceAge(c) }
+		s.meter.Begin(c.Res, s.now, age)
+		if hasSites {
+			s.meter.Begin(c.Res+siteSuffix, s.now, age)
+		}
+		s.ids[c.Res] = id
 	}
 	if s.uptime()-s.now > longestStep {
 		return // the ages may include the time of the freeze, so the next step takes the sample again
 	}
-	s.add(c.Res, s.now, risk)
+	s.add(c.Res, s.now, risk, siteRisk)
 }
 
 // isBeingCreated reports whether create-resource on this node has not written all links, so that resourceAge cannot
@@ -119,15 +133,16 @@ func resourceAge(c *status.Context) (age time.Duration, known bool) {
 	return age, true
 }
 
-func (s *riskSampler) add(res string, now time.Duration, risk status.DataAtRisk) {
+func (s *riskSampler) add(res string, now time.Duration, risk, siteRisk status.DataAtRisk) {
 	s.markStale(res)
 	s.meter.Add(res, now, RPOSample(risk))
+	s.meter.Add(res+siteSuffix, now, RPOSample(siteRisk))
 	if s.notify != nil && (risk.Known || s.sampled[res]) {
 		s.notify(res, s.stale[res], now, risk)
 	}
 	delete(s.stale, res)
 	delete(s.sampled, res)
-	if risk.Known {
+	if risk.Known || siteRisk.Known {
 		s.sampled[res] = true
 	}
 }

@@ -111,6 +111,29 @@ func TestFreezeWithinAStepAddsNoAge(t *testing.T) {
 	}
 }
 
+// A copy at the site of the primary does not help if that site is lost.
+func TestRiskOfTheSiteIsRecorded(t *testing.T) {
+	r := newRecorded(t)
+	began := r.now
+	r.risk = newRiskSampler(r.src, func() time.Duration { return r.now.Sub(began) })
+	r.addLaggingCopy()
+	r.put("resource-r0/replay-a", "log-000000001-a,0,0")
+	r.put("ips/ip-c", "127.0.0.3")
+	for host, site := range map[string]string{"a": "east", "b": "east", "c": "west"} {
+		r.put("actual-"+host+"/buildtag", "x")
+		r.put("actual-"+host+"/pool-p", `{"build":"x","kind":"dir","labels":{"site":"`+site+`"}}`)
+	}
+	r.stepSeconds(31)
+	life := r.finishRiskHistory().Lives("r0", time.Time{})[0]
+	site, _ := life.Site()
+	if f := life.Period("", began, r.now).Figures(); f.Within != 30*time.Second {
+		t.Errorf("for the loss of the primary: %+v", f)
+	}
+	if f := site.Period("", began, r.now).Figures(); f.NoCopy != 30*time.Second {
+		t.Errorf("for the loss of its site: %+v", f)
+	}
+}
+
 // addLaggingCopy gives r0 a copy on the node b, which lacks the first log.
 func (r *recorded) addLaggingCopy() {
 	r.t.Helper()

@@ -13,13 +13,14 @@ const chartHeight = 100
 // RPOChart has the SVG paths of a curve of the data at risk, in a box of Width by chartHeight. Its scale is logarithmic, so
 // that seconds stay visible below a target of minutes.
 type RPOChart struct {
-	Width   int
-	Peak    time.Duration
-	Line    string
-	Area    string  // below the line
-	Outside string  // bands behind the steps that have missed the target
-	Unknown string  // bands behind the steps with a gap
-	Target  float64 // the y of the target
+	Width       int
+	Peak        time.Duration
+	Line        string
+	Area        string  // below the line
+	Outside     string  // bands behind the steps that have missed the target
+	Unknown     string  // bands behind the steps with a gap
+	Unprotected string  // bands behind the steps before the first complete copy
+	Target      float64 // the y of the target
 }
 
 // NewRPOChart draws steps against a target.
@@ -50,6 +51,7 @@ func NewRPOChart(steps []RPOStep, target time.Duration) RPOChart {
 	})
 	c.Outside = bands(steps, func(s RPOStep) bool { return s.Outside })
 	c.Unknown = bands(steps, func(s RPOStep) bool { return s.Gap && !s.Outside })
+	c.Unprotected = bands(steps, func(s RPOStep) bool { return s.Unprotected && !s.Gap && !s.Outside })
 	return c
 }
 

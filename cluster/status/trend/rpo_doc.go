@@ -9,8 +9,9 @@ package trend
 //
 //   - Between two samples the data at risk count with the highest value that they can have had.
 //   - Time without a sample is unknown, and time that two nodes have recorded counts once, with the worse result.
+//   - The time before the first complete copy of a new resource counts neither as met nor as missed.
 //   - All durations come from the monotonic clock.
-//   - The records of 90 days fit into the event log, because a Meter writes more rarely if they are large.
+//   - The records of 13 months fit into the event log, because a Meter writes more rarely if they are large.
 //
 // # Non-guarantees
 //

@@ -63,7 +63,8 @@ func FuzzBatch(f *testing.F) {
 		data, _ := json.Marshal(batch{Version: version, Uptime: uptime, Next: next, Records: records})
 		p := historyOf(string(data))
 		got := p.Figures()
-		if min(got.Within, got.Outside, got.Unknown) < 0 || got.Within+got.Outside+got.Unknown != p.Until.Sub(p.From) {
+		if min(got.Within, got.Outside, got.Unknown, got.Unprotected) < 0 ||
+			got.Within+got.Outside+got.Unknown+got.Unprotected != p.Until.Sub(p.From) {
 			t.Errorf("from %v to %v: %+v", p.From, p.Until, got)
 		}
 		if c := NewRPOChart(p.Steps(10), 0); strings.Contains(c.Line, "NaN") {

@@ -10,7 +10,10 @@ import (
 )
 
 // RPOHistory has the records of all nodes. It does not change.
-type RPOHistory struct{ byKey map[key][]dated }
+type RPOHistory struct {
+	now   time.Time
+	byKey map[key][]dated
+}
 
 // dated is a record with its place in the calendar.
 type dated struct {
@@ -43,7 +46,7 @@ func NewRPOHistory(events []eventlog.Event, now time.Time) *RPOHistory {
 			runs[c] = append(runs[c], stored{b, e.Node, e.ClusterTime()})
 		}
 	}
-	h := &RPOHistory{byKey: make(map[key][]dated)}
+	h := &RPOHistory{now: now, byKey: make(map[key][]dated)}
 	for _, run := range runs {
 		slices.SortStableFunc(run, func(a, b stored) int { return cmp.Compare(a.Uptime, b.Uptime) })
 		for i, boot := range bootTimes(run, now) {
@@ -99,40 +102,11 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// deliveryTime is how long a batch may take to reach the event log of another node.
-const deliveryTime = time.Minute
+// Has reports whether any resource of that name has records.
+func (h *RPOHistory) Has(resource string) bool { return len(h.byKey[keyOf(resource)]) > 0 }
 
-// Period selects the records of a resource from since to now. It begins later if the resource is younger, and a little
-// earlier rather than split a record. It ends with the newest record if that is from primary, the node that serves the
-// resource now, and the next one is not overdue.
+// Period is RPOLife.Period from since to now, for the newest resource of a name.
 func (h *RPOHistory) Period(resource, primary string, since, now time.Time) RPOPeriod {
-	all := h.byKey[keyOf(resource)]
-	p := RPOPeriod{From: since, Until: now}
-	var firstSample time.Time // after the creation
-	for _, r := range all {
-		// A restart of marsd repeats the time of the creation, with some jitter.
-		if created := r.begin.Add(-r.age); r.age > 0 && created.Sub(p.Created) > clockJitter {
-			p.Created, firstSample = created, r.begin
-		}
-	}
-	p.From = later(p.From, p.Created)
-	var newest dated
-	for _, r := range all {
-		// The record of a deleted resource of that name lasts until the next sample, which can follow the creation.
-		isOfDeleted := r.begin.Before(p.Created) && !r.end.After(firstSample)
-		if r.end.After(p.From) && !isOfDeleted {
-			p.records = append(p.records, r)
-		}
-		if !r.end.Before(newest.end) {
-			newest = r
-		}
-	}
-	if len(p.records) == 0 {
-		return p
-	}
-	p.From = earlier(p.From, p.records[0].begin)
-	if newest.node == primary && newest.next > 0 && now.Sub(newest.end) <= newest.next+deliveryTime {
-		p.Until = newest.end
-	}
-	return p
+	lives := h.Lives(resource, time.Time{})
+	return lives[len(lives)-1].Period(primary, since, now)
 }

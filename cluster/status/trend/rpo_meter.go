@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"mars/internal/storage/eventlog"
@@ -20,8 +21,8 @@ const (
 // The batches of all nodes take at most Budget bytes in Span. A quarter of that is for early batches, of which a node
 // can save up for earlyBurst bytes.
 const (
-	rpoBudget  = 24 << 20
-	rpoSpan    = 90 * 24 * time.Hour
+	rpoBudget  = 72 << 20
+	rpoSpan    = eventlog.DefaultAge
 	earlyBurst = 32 << 10
 
 	eventOverhead = 360      // bytes of an event without its data
@@ -65,6 +66,7 @@ type track struct {
 	stale     bool          // something has changed after the end of the curve
 	created   time.Duration // only valid with isNew
 	isNew     bool
+	hadCopy   bool    // a piece has had another usable copy
 	inTrouble bool    // the last piece has missed the target, or had no standby
 	splits    int     // since the last batch
 	open      *record // nil: nothing is known since the last batch
@@ -131,6 +133,10 @@ func (m *RPOMeter) count(resource string, t *track, p piece) {
 	if r := t.open; r != nil && (r.target != target || p.from-r.to > longestHole) {
 		m.close(t)
 	}
+	if !p.NoCopy && !t.hadCopy { // the time before the first complete copy needs records of its own
+		t.hadCopy = true
+		m.close(t)
+	}
 	if inTrouble := p.NoStandby || p.misses(); inTrouble != t.inTrouble {
 		t.inTrouble = inTrouble
 		m.hurry(p.to)
@@ -182,7 +188,13 @@ func (m *RPOMeter) announce(now time.Duration) {
 // rate returns how many bytes this node may write each second. Half of the budget is shared by nodes, because each event
 // has its overhead, and half by resources.
 func (m *RPOMeter) rate(nodes, resources int) float64 {
-	share := 1/float64(max(1, nodes)) + float64(len(m.tracks))/float64(max(1, resources, len(m.tracks)))
+	own := 0
+	for name := range m.tracks {
+		if !strings.HasSuffix(name, siteSuffix) {
+			own++
+		}
+	}
+	share := 1/float64(max(1, nodes)) + float64(own)/float64(max(1, resources, own))
 	return rpoBudget / rpoSpan.Seconds() * share / 2
 }
 

@@ -23,6 +23,8 @@ func storedSize(t *testing.T, e eventlog.Event) int {
 
 // The batches of all nodes stay within the budget, whatever the resources do, and no time is lost for that.
 func TestSizeOf90Days(t *testing.T) {
+	const played = 90 * day
+	const budget = int(rpoBudget * int64(played/day) / int64(rpoSpan/day))
 	if rpoBudget > eventlog.Limits[eventlog.Measurements]*3/4 {
 		t.Error("the budget leaves no room in the event log")
 	}
@@ -33,11 +35,11 @@ func TestSizeOf90Days(t *testing.T) {
 		interval    time.Duration // the longest between two batches
 	}{
 		{1, 1, false, 4 << 20, 15 * time.Minute},
-		{2, 50, false, rpoBudget, time.Hour},
-		{2, 1, true, rpoBudget, 15 * time.Minute},
-		{2, 50, true, rpoBudget, 9 * time.Hour},
-		{20, 5, true, rpoBudget, 9 * time.Hour},
-		{1, 1000, false, rpoBudget, 6 * time.Hour},
+		{2, 50, false, budget, time.Hour},
+		{2, 1, true, budget, 20 * time.Minute},
+		{2, 50, true, budget, 13 * time.Hour},
+		{20, 5, true, budget, 13 * time.Hour},
+		{1, 1000, false, budget, 7 * time.Hour},
 	} {
 		t.Run(fmt.Sprint(tc.nodes, " nodes with ", tc.each, ", flapping ", tc.flaps), func(t *testing.T) {
 			t.Parallel()
@@ -49,7 +51,7 @@ func TestSizeOf90Days(t *testing.T) {
 				names = append(names, fmt.Sprint("r", i))
 				n.meter.Begin(names[i], n.uptime(), unknownAge)
 			}
-			for step := 0; w.elapsed < rpoSpan; step++ {
+			for step := 0; w.elapsed < played; step++ {
 				if step == 0 || (tc.flaps && step%10 == 0) {
 					for _, name := range names {
 						n.meter.Add(name, n.uptime(), RPOSample{Known: true, Seconds: float64(step % 20 / 10), Target: testTarget})

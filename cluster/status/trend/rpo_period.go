@@ -5,15 +5,18 @@ import "time"
 // RPOPeriod has the records of one resource between two times.
 type RPOPeriod struct {
 	From, Until time.Time
-	Created     time.Time // of the resource; zero: before the oldest record
-	records     []dated   // by their beginning
+	Created     time.Time  // of the resource; zero: before the oldest record
+	records     []dated    // by their beginning
+	unprotected []interval // before the first complete copy; records has nothing of that time
 }
 
-// RPOFigures sum up a period. Within, Outside and Unknown add up to its length.
+// RPOFigures sum up a period. Within, Outside, Unknown and Unprotected add up to its length.
 type RPOFigures struct {
 	Within  time.Duration // the target was met
 	Outside time.Duration // it was missed
 	Unknown time.Duration
+	// Unprotected is the time before the first complete copy of a new resource. No other figure includes it.
+	Unprotected time.Duration
 
 	NoStandby time.Duration
 	NoCopy    time.Duration // the part of Outside in which no other member had a usable copy
@@ -58,7 +61,10 @@ func (p RPOPeriod) Figures() RPOFigures {
 			f.Targets = append(f.Targets, r.target)
 		}
 	}
-	length := max(0, p.Until.Sub(p.From))
+	for _, i := range p.unprotected {
+		f.Unprotected += i.end.Sub(i.begin)
+	}
+	length := max(0, p.Until.Sub(p.From)) - f.Unprotected
 	f.Outside = min(f.Outside, length)
 	f.NoStandby = min(f.NoStandby, length)
 	f.NoCopy = min(f.NoCopy, f.Outside)
@@ -94,6 +100,8 @@ type RPOStep struct {
 	Known   bool // there is a value for Peak
 	Gap     bool // a noticeable part of the step is unknown
 	Outside bool // the target was missed
+	// Unprotected is set if the step has time before the first complete copy.
+	Unprotected bool
 }
 
 // Steps divides the period into n steps. A record counts for each step that it touches.
@@ -110,6 +118,14 @@ func (p RPOPeriod) Steps(n int) []RPOStep {
 			s.Known = true
 			s.Outside = s.Outside || r.outside > 0
 			known[i] += time.Duration(share * float64(min(end, from+width)-max(begin, from)))
+		}
+	}
+	for _, u := range p.unprotected {
+		begin, end := u.begin.Sub(p.From), u.end.Sub(p.From)
+		for i := int(begin / width); i < n && time.Duration(i)*width < end; i++ {
+			from := time.Duration(i) * width
+			steps[i].Unprotected = true
+			known[i] += min(end, from+width) - max(begin, from)
 		}
 	}
 	for i := range steps {

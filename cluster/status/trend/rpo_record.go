@@ -14,6 +14,10 @@ func keyOf(resource string) key {
 	return key(sum[:len(key{})])
 }
 
+// siteSuffix follows the name of a resource in the key of its data at risk for the loss of a whole site. No resource has
+// such a name, so version 0.7 ignores these records.
+const siteSuffix = "@site"
+
 // record sums up the data at risk of one resource on its primary. The target does not change within a record.
 type record struct {
 	key      key
@@ -75,3 +79,6 @@ func (r *record) known() time.Duration {
 	}
 	return sum
 }
+
+// hadCopy reports whether another member had a usable copy at any time of the record.
+func (r *record) hadCopy() bool { return len(r.bins) > 0 || r.worst > 0 }

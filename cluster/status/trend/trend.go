@@ -59,6 +59,8 @@ const (
 	EmergencyEnded Kind = "emergency-ended"
 	ProblemFound   Kind = "problem-found"
 	ProblemGone    Kind = "problem-gone"
+	ProblemDeleted Kind = "problem-deleted" // a condition of any kind has ended with its resource, replica or node
+	ProblemUnknown Kind = "problem-unknown" // it cannot be observed any more
 )
 
 // Trend is the content of a file. It does not change.

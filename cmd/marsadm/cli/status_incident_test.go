@@ -43,6 +43,11 @@ func silentFor(seconds int, hosts ...string) (links string) {
 	return links
 }
 
+// handshakeTimesOut is what hostc publishes while the kernel of hosta accepts connections for a marsd that is frozen.
+const handshakeTimesOut = `actual-hostc/msg-needed-connection-with-hosta -> $NOW-20 $NOW-20 no TLS handshake within 10s
+actual-hostc/reason-needed-connection-with-hosta -> $NOW-20 $NOW-20 timed-out cause="no TLS handshake within 10s"
+`
+
 // eastWrote gives hosta 1 MiB of r0 that hostc lacks.
 const eastWrote = `resource-r0/replay-hosta -> log-000000001-hosta,9437184,0
 resource-r0/version-000000001-hosta -> 22222222222222222222222222222222,log-000000001-hosta,9437184:
@@ -138,6 +143,7 @@ func TestStatusOfIncidents(t *testing.T) {
 	}{
 		{"a short silence", silentFor(15, "hosta"), 1, "1 warning|failover --from hosta NODE"},
 		{"a dead primary", silentFor(30, "hosta"), 2, "r0 is down: its primary hosta has been unreachable for 30 s loss: none known; writes since about 30 s"},
+		{"a frozen primary", silentFor(30, "hosta") + handshakeTimesOut, 2, "r0 is down: its primary hosta|failover --from hosta NODE"},
 		{"a limit of the resource", silentFor(30, "hosta") + "resource-r0/defaults/check-limits -> silent=20:600", 1, "1 warning"},
 		{"a detached replica", silentFor(30, "hosta") + "resource-r0/todo-hostc/attach -> 0\nresource-r0/actual-hostc/is-attached -> 0", 2,
 			"loss: an unknown amount of r0|marsadm up r0"},

@@ -36,6 +36,9 @@ type ToldProblem struct {
 	Critical  bool   `json:"critical,omitempty"`
 	Resources int    `json:"resources,omitempty"`
 	Time      int64  `json:"time"` // of its last message, in seconds since 1970
+
+	// Names has the first of its resources, which tell whether its end can be observed; since version 0.8.
+	Names []string `json:"names,omitempty"`
 }
 
 // ToldFailover identifies an event.

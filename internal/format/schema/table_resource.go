@@ -37,6 +37,10 @@ var (
 		"1: the members confirm only writes that are durable on them; since version 0.7, which takes a missing link as off")
 	CheckLimits = ofResource("resource-R/defaults/check-limits", text, by("set-check-limits"), Ours,
 		"NAME=WARN:CRIT[,...]: the thresholds from which `why` and `check` report R")
+	RPO = ofResource("resource-R/defaults/rpo", count, by("set-rpo"), Ours,
+		"the RPO target of `marsadm report` in seconds; missing or 0: it follows from other settings; since version 0.8")
+	RTO = ofResource("resource-R/defaults/rto", count, by("set-rto"), Ours,
+		"the RTO target of `marsadm report` in seconds; missing or 0: there is none; since version 0.8")
 	BlockSize = ofResource("resource-R/defaults/block-size", blockSize, by("create-resource, set-block-size"), Ours,
 		"the logical block size of the block devices of R. The primary sets it if it is missing, or overridden by `--nbd-block-size`")
 	DisabledDigests = ofResource("resource-R/defaults/disabled-digests", mask, by("set-disabled-digests"), 0,

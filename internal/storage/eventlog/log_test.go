@@ -227,11 +227,11 @@ func TestFlappingConditionPushesNoCommandOut(t *testing.T) {
 
 func TestAge(t *testing.T) {
 	n := newNode(t)
-	for day := range 120 {
+	for day := 0; day < 440; day += 4 {
 		n.now = start.AddDate(0, 0, day)
 		n.must(errors.Join(n.dir.Submit(n.event(Command, fmt.Sprint(day))), n.collect(), n.w.Expire(n.now.Add(-DefaultAge).UnixNano())))
 	}
-	if oldest := n.now.Sub(n.read()[0].Time); oldest < DefaultAge || oldest > DefaultAge+segmentSpan {
+	if oldest := n.now.Sub(n.read()[0].Time); oldest < n.now.Sub(n.now.AddDate(0, -13, 0)) || oldest > DefaultAge+segmentSpan {
 		t.Errorf("the oldest event has the age %v", oldest)
 	}
 }
