@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/json"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"mars/cluster/model/policy"
 	"mars/internal/format/schema"
 	"mars/internal/storage/archive"
+	"mars/internal/testkit/mutants"
 )
 
 // compared runs a scrub that finds the disks equal, and checks the result for the archive and the backup.
@@ -68,6 +70,36 @@ func TestArchiveReadsBack(t *testing.T) {
 			t.Error("the newest moment is missing")
 		}
 	})
+}
+
+// TestArchiveNoticesLostBase: uploads succeed after the objects were deleted, but marsd does not take that for a backup.
+func TestArchiveNoticesLostBase(t *testing.T) {
+	fakeTime(t, func(t *testing.T) {
+		x := newArchived(t, schema.ArchiveRetention{Keep: 7 * 24 * time.Hour}, "a")
+		if err := os.RemoveAll(filepath.Dir(x.objects("day")[0])); err != nil {
+			t.Fatal(err)
+		}
+		deleted := time.Now()
+		for x.state().Gap == "" {
+			if time.Since(deleted) > 30*time.Second {
+				t.Fatal("the loss of the base is not reported")
+			}
+			x.writeBlock(4096, 1)
+			time.Sleep(time.Second) // the time is fake
+		}
+		x.writer.await("stores a new base", func() bool { return len(x.objects("day")) > 0 })
+		if !x.has(x.store(1), 1) {
+			t.Error("the newest recovery point is missing")
+		}
+	})
+}
+
+var lostBaseMutants = mutants.Group{
+	Run: "TestArchiveNoticesLostBase$",
+	Mutants: []mutants.Mutant{
+		{Name: "a successful upload stands for the whole archive",
+			In: "archiver.follower.checkBase", Old: "!errors.Is(err, fs.ErrNotExist)", New: "err == nil || errors.Is(err, fs.ErrNotExist)"},
+	},
 }
 
 // TestArchiveKeepsEachBackup: each way to find a loss reaches the status, and another target changes nothing about it.

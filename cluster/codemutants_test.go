@@ -7,5 +7,6 @@ import (
 )
 
 func TestCodeMutants(t *testing.T) {
-	mutants.Check(t, designationMutants, switchMutants, lastCopyMutants, pitrMutants, resyncFailoverMutants, checksumMutants, siteMutants, keeperMutants, verifyMutants)
+	mutants.Check(t, designationMutants, switchMutants, lastCopyMutants, pitrMutants, resyncFailoverMutants, checksumMutants, siteMutants, keeperMutants, verifyMutants,
+		lostBaseMutants)
 }

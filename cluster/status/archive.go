@@ -30,7 +30,7 @@ var (
 		"new writes may not be archived, object locks may expire, and expired recovery points may not be deleted",
 		"marsadm archive wait {res}", "{member}")
 	condArchiveGap = archiveConditions.add("archive-gap", Warning, "", "the archive of {member} in {target} has a gap: {cause}",
-		"you can restore points in time before and after the gap. "+
+		"points in time within the gap cannot be restored, nor earlier ones that need a lost object. "+
 			"The action shows how far back the recovery window of {member} reaches; a longer retention there bridges "+
 			"longer outages. This warning clears after a day, or when you repeat set-archive",
 		"marsadm timeline {res}", "{member}")

@@ -60,6 +60,9 @@ type follower struct {
 	problem   error
 	pruneErr  error
 
+	baseChecked   time.Time        // when checkBase has last asked the target
+	baseCheckedAt logfile.Position // the end of the log then
+
 	hasFirstTurn bool // of Config.FirstImages
 }
 
@@ -122,7 +125,7 @@ func (f *follower) run(ctx context.Context) {
 		if err != nil && f.problem == nil {
 			f.r.Log.Warn("the archive waits", logkey.Err, err)
 		}
-		pause := min(f.interval()-time.Since(f.collected), idlePolls*f.cfg.Poll)
+		pause := min(f.interval()-time.Since(f.collected), idlePolls*f.cfg.Poll, baseCheckInterval)
 		f.problem = err
 		switch {
 		case err != nil:
@@ -154,6 +157,9 @@ const idlePolls = 5
 // step stores the objects that are due, and reports whether further ones are.
 func (f *follower) step(ctx context.Context) (more bool, err error) {
 	if err := f.connect(ctx); err != nil {
+		return false, err
+	}
+	if err := f.checkBase(ctx); err != nil {
 		return false, err
 	}
 	if err := f.queueFirstImage(ctx); err != nil {
@@ -435,7 +441,8 @@ func (f *follower) show() {
 		s.To = stampOf(f.Tip.Time)
 		p.current = f.Cursor.At
 	}
-	if !f.older(timeline.Later(f.From, f.GapFound), min(day, f.Policy.Keep)) && f.Pending.Gap == "" {
+	hasRecentGap := !f.older(timeline.Later(f.From, f.GapFound), min(day, f.Policy.Keep)) && f.Pending.Gap == ""
+	if hasRecentGap || f.hasLostTip() { // the image that replaces a lost one can take hours
 		s.Gap = f.Gap
 	}
 	if to := f.successor.Load(); to != nil {

@@ -11,6 +11,7 @@ import (
 	"mars/cluster/model/verifystate"
 	"mars/internal/format/volume"
 	"mars/internal/storage/archive"
+	"mars/internal/storage/archive/store"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
 )
@@ -117,10 +118,10 @@ func (w *writer) checkSource(s state) error {
 }
 
 // complete notes that an image is stored.
-func (w *writer) complete(img image) {
+func (w *writer) complete(img image, object store.Object) {
 	w.completeDigests()
 	w.setPending(image{})
-	w.levels = append(levelsUpTo(w.levels, img.parent()), archive.Level{ID: img.ID, Bytes: img.Bytes})
+	w.levels = append(levelsUpTo(w.levels, img.parent()), archive.Level{ID: img.ID, Bytes: img.Bytes, Object: object})
 	w.Step = img
 	w.Base = w.levels[0].Bytes
 	w.Listed = bytesOf(w.levels)

@@ -3,7 +3,10 @@ package archiver
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io/fs"
 	"slices"
+	"time"
 
 	"mars/cluster/model/policy"
 	"mars/internal/storage/archive"
@@ -14,6 +17,32 @@ import (
 
 // maxCovers is how many ranges are stored again between two bases.
 const maxCovers = 512
+
+// baseCheckInterval is the least time between two checks of the base. The follower takes a step at least as often, so it
+// notices a lost base within twice that time.
+const baseCheckInterval = 10 * time.Second
+
+// checkBase lists the target if the resource is being written and the base of the chain is gone. Uploads still succeed
+// then, but nothing can be restored from them. The check reads one byte, which costs much less than a listing.
+func (f *follower) checkBase(ctx context.Context) error {
+	eng := f.r.Engine()
+	if eng == nil || f.Step.ID == "" || len(f.levels) == 0 || time.Since(f.baseChecked) < baseCheckInterval {
+		return nil
+	}
+	end := eng.Status().IngestEnd
+	if end == f.baseCheckedAt {
+		return nil
+	}
+	f.baseChecked = time.Now()
+	f.baseCheckedAt = end
+	err := f.store.Read(ctx, f.levels[0].Object, make([]byte, 1), 0)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return nil // the uploads and the hourly listing report other faults
+	}
+	f.listed = false
+	f.collected = time.Time{} // the new image does not wait for the next upload
+	return f.connect(ctx)
+}
 
 // forgetLosses makes the next objects independent of those that a chain has lost. If the listed images have the size that
 // this writer expects, it takes a fixed number of requests.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mars/internal/storage/archive"
+	"mars/internal/storage/archive/store"
 	"mars/internal/storage/extent"
 	"mars/internal/storage/snapshot"
 )
@@ -170,6 +171,6 @@ func (r *round) finish(ctx context.Context, b *archive.Builder, name archive.Nam
 	img.Bytes = r.parts.Bytes() + r.uploaded - before
 	r.Covers = h.Covers
 	r.Again = nil
-	r.complete(img)
+	r.complete(img, store.Object{Name: r.chainDir() + "/" + name.String(), Size: r.uploaded - before})
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"mars/internal/storage/archive/store"
 	"mars/internal/storage/extent"
 	"mars/internal/sys/lists"
 )
@@ -66,8 +67,9 @@ func (c *Chain) CheckState(id string) error {
 
 // Level is one of the images that lie on each other.
 type Level struct {
-	ID    string
-	Bytes int64 // of the image and its parts, by the listing
+	ID     string
+	Bytes  int64        // of the image and its parts, by the listing
+	Object store.Object // the image itself, which names its parts
 }
 
 // Levels returns the base of an image, and all images up to that one. The error is an *ObjectError.
@@ -77,7 +79,7 @@ func (c *Chain) Levels(id string) ([]Level, error) {
 	}
 	images, err := c.path(id)
 	levels := lists.Map(images, func(image *entry) Level {
-		l := Level{image.State, image.stored.Size}
+		l := Level{ID: image.State, Bytes: image.stored.Size, Object: store.Object{Name: image.stored.Name, Size: image.stored.Size}}
 		for _, e := range c.states[image.State].parts {
 			l.Bytes += e.stored.Size + e.group.Bytes
 		}
