@@ -7,6 +7,7 @@ import (
 
 	"mars/cluster/command/ops"
 	"mars/cluster/model/drill"
+	"mars/cluster/model/service"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
@@ -64,13 +65,14 @@ func (n *controller) recordResult(r symlinktree.Resource, plan drill.Plan, resul
 	if err != nil {
 		return err
 	}
+	steps := drill.Trial{Service: service.For(n.Tree.Snapshot(), r, n.node), Check: plan.Check}.Steps()
 	if failure != nil {
 		n.Log.Warn("a drill has failed", logkey.Resource, string(r), logkey.Err, failure)
-		ops.SubmitDrill(n.Session("rehearse", r), eventlog.Failed, result.Took, "has failed: "+causeText(failure))
+		ops.SubmitDrill(n.Session("rehearse", r), eventlog.Failed, result.Took, steps, "has failed: "+causeText(failure))
 		return nil
 	}
 	n.Log.Info("a drill has passed", logkey.Resource, string(r))
-	ops.SubmitDrill(n.Session("rehearse", r), eventlog.Succeeded, result.Took, "has passed")
+	ops.SubmitDrill(n.Session("rehearse", r), eventlog.Succeeded, result.Took, steps, "has passed")
 	return nil
 }
 
@@ -85,7 +87,7 @@ func (n *controller) recordInterruption(r symlinktree.Resource, cause error, too
 		return err
 	}
 	n.Log.Info("a drill was interrupted", logkey.Resource, string(r), logkey.Err, cause)
-	ops.SubmitDrill(n.Session("rehearse", r), eventlog.Interrupted, took, "was interrupted: "+causeText(cause))
+	ops.SubmitDrill(n.Session("rehearse", r), eventlog.Interrupted, took, "", "was interrupted: "+causeText(cause))
 	return nil
 }
 

@@ -89,6 +89,7 @@ func order(now, want desired.Spec) []*desired.Key {
 	}
 	first := []*desired.Key{
 		desired.Copies, desired.AutoResync, desired.Follow, desired.Activation, desired.Checksums, desired.VerifyInterval, desired.CheckLimits,
+		desired.RPO, desired.RTO,
 	}
 	return slices.Concat(first, policies, modes, []*desired.Key{desired.SyncDurable, desired.Rehearse})
 }
@@ -138,6 +139,10 @@ func (w worker) set(ctx context.Context, k *desired.Key, want desired.Spec) erro
 		return SetWantedArchive(ctx, s, want.Archive)
 	case desired.Activation:
 		return s.Apply([]change.Op{change.Set(schema.Activation.Of(w.Res).To(want.Activation))})
+	case desired.RPO:
+		return s.Apply([]change.Op{change.Set(schema.RPO.Of(w.Res).To(want.RPO))})
+	case desired.RTO:
+		return s.Apply([]change.Op{change.Set(schema.RTO.Of(w.Res).To(want.RTO))})
 	case desired.CheckLimits:
 		if want.CheckLimits.Stored == "" {
 			return s.Apply(rules.DeleteAll(s.Tree, schema.CheckLimits.Of(w.Res).Path))

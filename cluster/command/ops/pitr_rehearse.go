@@ -130,18 +130,18 @@ func typedTest(s *control.Session, test func(status.SnapshotReport) (code int, v
 		if result.Code != 0 {
 			outcome = eventlog.Failed
 		}
-		SubmitDrill(s, outcome, result.Took, "has "+verdictOf(result))
+		SubmitDrill(s, outcome, result.Took, "only a command that a user has given, on a snapshot", "has "+verdictOf(result))
 		return nil
 	}
 	return FailoverTest{Test: test, Record: record}
 }
 
 // SubmitDrill records the end of a failover test in the event log. ending continues "The drill of r0 on hostb", and
-// must have no output of a program, because the event leaves this node.
-func SubmitDrill(s *control.Session, result eventlog.Result, took time.Duration, ending string) {
+// must have no output of a program, because the event leaves this node. tested names its steps.
+func SubmitDrill(s *control.Session, result eventlog.Result, took time.Duration, tested, ending string) {
 	event := eventlog.Event{
 		Kind: eventlog.Drill, Time: s.Env.Now().Add(-took), Resources: []string{string(s.Res)}, Host: s.Host,
-		Text: fmt.Sprintf("The drill of %s on %s %s.", s.Res, s.Host, ending), Result: result, Seconds: took.Seconds(),
+		Text: fmt.Sprintf("The drill of %s on %s %s.", s.Res, s.Host, ending), Result: result, Seconds: took.Seconds(), Tested: tested,
 	}
 	if err := eventlog.At(s.Env.FS, s.Tree.Root(), s.Node).Submit(event); err != nil {
 		s.Warn("the event log lacks this drill: %v", err)

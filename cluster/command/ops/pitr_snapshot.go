@@ -286,6 +286,52 @@ func AwaitSnapshotDevices(ctx context.Context, s *control.Session) error {
 	return err
 }
 
+// exportsTimeout is how long a command that has closed the disk waits until its snapshots are exported again.
+const exportsTimeout = 30 * time.Second
+
+// awaitExportsAgain waits until the snapshots have the sockets and block devices again that they had before the disk was
+// closed, so that the next command can use them. It only warns if they are late, because the caller has done its work.
+func awaitExportsAgain(ctx context.Context, s *control.Session, before []status.SnapshotReport) {
+	before = slices.DeleteFunc(before, func(x status.SnapshotReport) bool { return x.Socket == "" })
+	if len(before) == 0 || s.NoWait || s.DryRun || !s.HostRuns() {
+		return
+	}
+	ctx, cancel := s.Within(ctx, exportsTimeout)
+	defer cancel()
+	late := ""
+	err := s.Await(ctx, s.Where(), "the snapshots are exported again", []string{schema.StatusDir.Of(s.Res, s.Host).Path},
+		func(*symlinktree.Snapshot) (bool, string) {
+			late = firstUnexported(before, s.Status().Snapshots(s.Host))
+			return late == "", "snapshot " + late + " is not"
+		})
+	if err != nil {
+		s.Warn("snapshot %s cannot be opened until the resync has begun; marsadm snapshot-list %s shows its device then", late, s.Res)
+	}
+}
+
+// firstUnexported returns the name of a snapshot that lacks a socket or a block device that it had before; "" if there
+// is none. Snapshots that have ended or have failed do not count.
+func firstUnexported(before, now []status.SnapshotReport) string {
+	devices := func(x status.SnapshotReport) (count int) {
+		for _, v := range append([]status.SnapshotVolumeReport{{Device: x.Device}}, x.Volumes...) {
+			if v.Device != "" {
+				count++
+			}
+		}
+		return count
+	}
+	for _, x := range now {
+		i := slices.IndexFunc(before, func(old status.SnapshotReport) bool { return old.Name == x.Name })
+		if i < 0 || x.EndCause != "" || x.Problem != "" {
+			continue
+		}
+		if x.Socket == "" || devices(x) < devices(before[i]) {
+			return x.Name
+		}
+	}
+	return ""
+}
+
 // recountUsers lets marsd search for the users of its devices now. By itself it can take longer than rewindUsersTimeout.
 func recountUsers(s *control.Session) {
 	if err := s.Trigger(control.ExchangeChanges); err != nil {

@@ -131,6 +131,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 		until = []schema.Flag{schema.IsSyncing, schema.IsAttached}
 	}
 	volumesDiffer := rules.VolumesDiffer(s.Tree, s.Res, s.Host, src.Host)
+	exported := s.Status().Snapshots(s.Host)
 	reopen, err := u.closeDisk(ctx, s, until)
 	if err != nil {
 		return err
@@ -155,9 +156,16 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 	x.printAmounts(s, rules.DataSize(s.Tree, s.Res))
 	for range joinRounds {
 		again, err := u.invalidateOnce(ctx, s, x, asked.full)
-		if err != nil || !again {
+		if err != nil {
 			return err
 		}
+		if again {
+			continue
+		}
+		if u.Close == nil { // nobody waits for an invalidation by marsd
+			awaitExportsAgain(ctx, s, exported)
+		}
+		return nil
 	}
 	return fmt.Errorf("%w, %d times; try again", errRace, joinRounds)
 }

@@ -63,6 +63,9 @@ var (
 	VerifyInterval = keyOf(setting.VerifyInterval.Row, seconds("", func(s *Spec) *int64 { return &s.VerifyInterval }))
 	CheckLimits    = keyOf(setting.CheckLimits.Row, field("", func(s *Spec) *setting.Text { return &s.CheckLimits }, parseLimits,
 		func(t setting.Text) string { return cmp.Or(strings.ReplaceAll(t.Stored, ",", " "), "default") }))
+	RPO = objectiveOf(setting.RPO, func(s *Spec) *int64 { return &s.RPO })
+	RTO = objectiveOf(setting.RTO, func(s *Spec) *int64 { return &s.RTO })
+
 	Rehearse = keyOf(setting.Rehearse.Row,
 		drillSpan("every", Off, func(s *Spec) *int64 { return &s.Drills.Every }),
 		optional("check", Off, func(s *Spec) *string { return &s.Drills.Check }, conf.ParseDrillName, strings.Clone),
@@ -122,6 +125,10 @@ func keyOf(row *setting.Row, fields ...Field) *Key { return key(row.Key, row.Lin
 
 func switchOf(s setting.Setting[bool], at func(*Spec) *bool) *Key {
 	return keyOf(s.Row, optional("", Off, at, byRow(s), func(bool) string { return "on" }))
+}
+
+func objectiveOf(s setting.Setting[int64], at func(*Spec) *int64) *Key {
+	return keyOf(s.Row, optional("", Off, at, byRow(s), func(n int64) string { return input.FormatSpan(time.Duration(n) * time.Second) }))
 }
 
 func byRow[T any](s setting.Setting[T]) func(string) (T, error) {

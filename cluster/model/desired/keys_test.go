@@ -52,6 +52,7 @@ func TestDocumentOfVersion1(t *testing.T) {
 	withLaterKeys := bytes.Replace(stored, []byte(`"block-size"`), []byte(`"auto-resync":"on","block-size"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"sync-mode"`), []byte(`"sync-durable":"on","sync-mode"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"replace-after"`), []byte(`"rehearse":"off","replace-after"`), 1)
+	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"spread"`), []byte(`"rpo":"off","rto":"off","spread"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`]}`), []byte(`],"safe_defaults":true}`), 1)
 	if got := Document(tree, "r"); !bytes.Equal(got, withLaterKeys) {
 		t.Errorf("the document is %s", got)

@@ -28,6 +28,7 @@ type Spec struct {
 	Checksums          bool
 	VerifyInterval     int64 // seconds
 	CheckLimits        setting.Text
+	RPO, RTO           int64 // seconds; 0: not set
 	Drills             schema.DrillSchedule
 	Retention          schema.RetentionPolicy
 	Archive            schema.ArchiveWish
@@ -50,6 +51,7 @@ func SpecOf(t schema.Reader, r symlinktree.Resource) Spec {
 		VerifyInterval: schema.VerifyInterval.Of(r).Get(t), Retention: schema.WantedRetention.Of(r).Get(t), Archive: schema.WantedArchive.Of(r).Get(t),
 		SyncDurable: schema.SyncDurable.Of(r).Get(t), AutoResync: schema.AutoResync.Of(r).Get(t), Service: serviceOf(service.Declared(t, r)),
 		Drills: drill.ScheduleOf(t, r), Checksums: schema.Checksums.Of(r).Get(t),
+		RPO: schema.RPO.Of(r).Get(t), RTO: schema.RTO.Of(r).Get(t),
 	}
 	s.CheckLimits, _ = parseLimits(schema.CheckLimits.Of(r).Get(t)) // broken limits do not count
 	if s.BlockSize == 0 {

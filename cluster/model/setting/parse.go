@@ -154,6 +154,16 @@ func parseInterval(words []string) (time.Duration, error) {
 	return time.Duration(seconds) * time.Second, usage("%v; 0 switches the schedule off", err)
 }
 
+// parseObjective returns the seconds of an RPO or RTO target; 0 for off. It refuses the value 0, by which people mean
+// the strictest target and not the lack of one.
+func parseObjective(words []string) (seconds int64, err error) {
+	if IsOff(words[0]) {
+		return 0, nil
+	}
+	seconds, err = ParseDrillSpan(words[0])
+	return seconds, usage("%v; off removes the target", err)
+}
+
 func parseRetention(words []string) (p schema.RetentionPolicy, err error) {
 	if !IsOff(words[0]) {
 		p.Keep, err = input.Span(words[0])

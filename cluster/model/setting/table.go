@@ -114,6 +114,16 @@ var (
 		Scope: OfResource, Default: "default", Fates: withResource, Evidence: ByLink,
 		Links: []Link{{schema.CheckLimits.Row, asStored}},
 	})
+	RPO = add(parseObjective, Row{
+		Key: "rpo", Command: "set-rpo", Syntax: oneWord("SPAN|off"),
+		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource, Evidence: ByLink,
+		Links: []Link{{schema.RPO.Row, asSpan}},
+	})
+	RTO = add(parseObjective, Row{
+		Key: "rto", Command: "set-rto", Syntax: oneWord("SPAN|off"),
+		Scope: OfResourceByAnyNode, Default: "0", Fates: withResource, Evidence: ByLink,
+		Links: []Link{{schema.RTO.Row, asSpan}},
+	})
 	Follow = add(parseSwitch("set-follow"), Row{
 		Key: "follow", Command: "set-follow", Syntax: oneWord("on|off"),
 		Scope: OfResourceByAnyNode, Default: "off", Fates: withResource, Evidence: ByLink,

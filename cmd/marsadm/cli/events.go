@@ -2,28 +2,15 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
-	"mars/internal/format/input"
+	"mars/cluster/model/refusal"
 	"mars/internal/storage/eventlog"
 	"mars/internal/sys/wait"
 )
 
-var (
-	optSince = newOption(0, positiveSpan, option{name: "since", value: "SPAN", strict: true,
-		complete: offer("1h", "24h", "7d", "30d", "90d"), help: "show only this much of the past"})
-	optFollow = switchOption(option{name: "follow", help: "go on, and print each new event"})
-)
-
-func positiveSpan(text string) (time.Duration, error) {
-	span, err := input.Span(text)
-	if err == nil && span <= 0 {
-		err = errors.New("it needs a duration such as 24h")
-	}
-	return span, err
-}
+var optFollow = switchOption(option{name: "follow", help: "go on, and print each new event"})
 
 // followInterval is how often --follow looks for new events.
 const followInterval = 500 * time.Millisecond
@@ -36,7 +23,7 @@ func eventsVerbs() []verb {
 			"The command names the nodes whose events may be missing. --verbose adds the commands that timers " +
 			"repeat, such as cron, and shows a problem once for each node that has seen it. --json has all events.",
 		example: "marsadm events db --since 24h",
-		options: uses(optSince, optFollow),
+		options: uses(optSince, periodEnds, optFollow),
 		res:     optRes, readOnly: true, anyResource: true, unlimited: true, json: true, run: eventsVerb,
 	}}
 }
@@ -58,10 +45,14 @@ type eventsDocument struct {
 }
 
 func eventsVerb(ctx context.Context, s *session, args []string) error {
-	selection := eventSelection{Resources: listOf(args)}
-	if since := optSince.of(s); since > 0 {
-		selection.Since = s.env.Now().Add(-since)
+	asked, err := askedPeriod(s, s.env.Now())
+	if err != nil {
+		return err
 	}
+	if optFollow.of(s) && optTo.given(s) {
+		return refusal.Usage("events: give either --follow or --to")
+	}
+	selection := eventSelection{Resources: listOf(args), Period: asked}
 	follower := s.EventLog().Follow()
 	read := follower.Next
 	if !optFollow.of(s) {
@@ -142,7 +133,7 @@ func eventColour(e eventlog.Event) string {
 	switch {
 	case e.Kind == eventlog.Failover || e.Result == eventlog.Failed:
 		return red
-	case e.Kind == eventlog.Gap || e.Result == eventlog.Interrupted:
+	case e.Kind == eventlog.Gap || e.Kind == eventlog.Unknown || e.Result == eventlog.Interrupted:
 		return yellow
 	}
 	return levelColours[e.Severity]

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"slices"
-	"time"
 
 	"mars/internal/storage/eventlog"
 )
@@ -13,13 +12,13 @@ import (
 // eventSelection is what the user has asked for.
 type eventSelection struct {
 	Resources []string // empty: all events
-	Since     time.Time
+	Period    period
 }
 
 // Apply returns the selected events, and reuses the slice. A gap concerns every resource.
 func (s eventSelection) Apply(events []eventlog.Event) []eventlog.Event {
 	return slices.DeleteFunc(events, func(e eventlog.Event) bool {
 		isOfOthers := len(s.Resources) > 0 && e.Gap == nil && !slices.ContainsFunc(s.Resources, e.Concerns)
-		return isOfOthers || e.ClusterTime().Before(s.Since)
+		return isOfOthers || !s.Period.contains(e.ClusterTime())
 	})
 }

@@ -22,6 +22,8 @@ var settingCases = map[string]struct{ args, link, want string }{
 	"set-activation":                      {args: "r0 off", want: "off"},
 	"set-auto-failover":                   {args: "r0 off --max-loss=2.5 --to=hostb", want: "off --max-loss 2.5s --to hostb"},
 	"set-block-size":                      {args: "r0 4096", want: "4096"},
+	"set-rpo":                             {args: "r0 30s", want: "30s"},
+	"set-rto":                             {args: "r0 2h", want: "2h"},
 	"set-check-limits":                    {args: "r0 lag=60:600", want: "lag=60:600"},
 	"set-connect-pref-list":               {args: "r0 hostb", want: "hostb"},
 	"set-disabled-digests":                {args: "r0 CHKSUM_MD5", want: "0x00020000"},

@@ -18,9 +18,9 @@ func TestPassHidesNoFailureOfAnotherMember(t *testing.T) {
 }
 
 func TestWorstNamesTheTimeWithoutACopy(t *testing.T) {
-	r := RPOResource{Worst: new(2.0), WorstBefore: new(time.Unix(0, 0)), P99: new(2.0), NoCopy: 5 * 3600}
+	r := RPOFigures{Worst: new(2.0), WorstBefore: new(time.Unix(0, 0)), P99: new(2.0), NoCopy: 5 * 3600}
 	lines := r.riskLines()
-	if r.worstText() != "no copy; else 2 s" || !lines[0].Bad || !strings.HasPrefix(lines[0].Text, "worst: no copy for 5 h") {
+	if r.worstText() != "all data" || !lines[0].Bad || !strings.HasPrefix(lines[0].Text, "worst: all data for 5 h") {
 		t.Errorf("%q, %+v", r.worstText(), lines)
 	}
 }

@@ -22,7 +22,7 @@ func (r *RPOReport) HTML() (string, error) {
 	page, err := template.New("").Funcs(template.FuncMap{
 		"printable": status.Printable,
 		"target":    rpoTargetText,
-		"columns":   func() []string { return rpoColumns },
+		"terms":     func() []rpoLine { return rpoTerms },
 		"time":      func(t time.Time) string { return t.Format(rpoTimeFormat) },
 		"span":      func(d time.Duration) string { return wording.SpanRoundedUp(d.Seconds()) },
 		"chart": func(r RPOResource) trend.RPOChart {

@@ -1,13 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"mars/cluster/status"
 	"mars/internal/format/wording"
+	"mars/internal/storage/eventlog"
 	"mars/internal/sys/lists"
 )
 
@@ -31,13 +34,16 @@ const (
 	missed        rpoVerdict = "missed"
 	partlyUnknown rpoVerdict = "partly unknown" // it was met whenever marsd has recorded, but that was not always
 	unknown       rpoVerdict = "unknown"
+	unprotected   rpoVerdict = "not yet protected" // a new resource has had no complete second copy so far
 )
 
 // Verdict tells whether the target was met during the whole period.
-func (r RPOResource) Verdict() rpoVerdict {
+func (r RPOFigures) Verdict() rpoVerdict {
 	switch {
 	case r.Outside > 0:
 		return missed
+	case r.judged() == 0 && r.Unprotected > 0:
+		return unprotected
 	case r.Within == 0:
 		return unknown
 	case r.Unknown > 0:
@@ -46,20 +52,101 @@ func (r RPOResource) Verdict() rpoVerdict {
 	return met
 }
 
-// rpoColumns are the headings of Resource.Cells.
-var rpoColumns = []string{"RPO target", "Worst", "99th pct", "In target", "Unknown", "No standby", "Failovers"}
-
-// Cells returns the main figures for a row of a table.
-func (r RPOResource) Cells() []string {
-	target := rpoTargetText(r.Target)
-	if r.Target == 0 {
-		target = "0 (sync)"
+// Title returns the name of the resource, and whether it was deleted.
+func (r RPOResource) Title() string {
+	if r.Deleted {
+		return r.Resource + " (deleted)"
 	}
-	return []string{target, r.worstText(), r.p99Text(), r.withinText(), spanOrNone(r.Unknown), r.noStandbyText(),
-		fmt.Sprint(len(r.Failovers))}
+	return r.Resource
 }
 
-func (r RPOResource) isRecorded() bool { return r.Within+r.Outside > 0 }
+// VerdictText returns the verdict for a heading.
+func (r RPOResource) VerdictText() string {
+	if r.Verdict() == unprotected {
+		return string(unprotected)
+	}
+	return "RPO " + string(r.Verdict())
+}
+
+// rpoColumn is a column of the overview.
+type rpoColumn struct {
+	Heading string
+	text    func(RPOResource) string
+}
+
+// Cell returns the text of the column for a resource.
+func (c rpoColumn) Cell(r RPOResource) string { return c.text(r) }
+
+// Columns returns the columns of the overview. The loss of a site has one only if the cluster has sites.
+func (r *RPOReport) Columns() []rpoColumn {
+	columns := []rpoColumn{
+		{"RPO target", RPOResource.targetCell}, {"Worst", RPOResource.worstText}, {"99th pct", RPOResource.p99Text},
+		{"In target", RPOResource.withinText}, {"Unknown", func(r RPOResource) string { return spanOrNone(r.Unknown) }},
+		{"No standby", RPOResource.noStandbyText},
+	}
+	if slices.ContainsFunc(r.Resources, func(r RPOResource) bool { return r.Site != nil }) {
+		columns = append(columns, rpoColumn{"Site loss", RPOResource.siteCell})
+	}
+	return append(columns, rpoColumn{"Failovers", func(r RPOResource) string { return fmt.Sprint(len(r.Failovers)) }},
+		rpoColumn{"Worst RTO", RPOResource.rtoCell}, rpoColumn{"Drills", RPOResource.drillsCell})
+}
+
+// notApplicable is the text of a cell without a value.
+const notApplicable = "-"
+
+// HasTarget is false for a deleted resource without figures, whose target is not recorded.
+func (r RPOResource) HasTarget() bool { return !r.Deleted || r.isRecorded() || r.Unprotected > 0 }
+
+func (r RPOResource) targetCell() string {
+	switch {
+	case !r.HasTarget():
+		return "unknown"
+	case r.Target == 0:
+		return "0 (sync)"
+	}
+	return rpoTargetText(r.Target)
+}
+
+func (r RPOResource) siteCell() string {
+	switch {
+	case r.Site == nil:
+		return notApplicable
+	case r.Site.Verdict() == unprotected:
+		return allData
+	}
+	return r.Site.worstText()
+}
+
+// rtoCell does not let the known RTOs stand for an unknown one.
+func (r RPOResource) rtoCell() string {
+	if len(r.Failovers) == 0 {
+		return notApplicable
+	}
+	text, longest := "", 0.0
+	for _, f := range r.Failovers {
+		switch {
+		case f.RTO == nil:
+			return "unknown"
+		case *f.RTO >= longest:
+			text, longest = f.RTOText(), *f.RTO
+		}
+	}
+	return text
+}
+
+func (r RPOResource) drillsCell() string {
+	failed := lists.Filter(r.Drills, func(d RPODrill) bool { return d.Result == eventlog.Failed })
+	passed := lists.Filter(r.Drills, func(d RPODrill) bool { return d.Result == eventlog.Succeeded })
+	switch {
+	case len(failed) > 0:
+		return fmt.Sprintf("%d of %d failed", len(failed), len(failed)+len(passed))
+	case len(passed) > 0:
+		return fmt.Sprintf("%d passed", len(passed))
+	}
+	return "none"
+}
+
+func (r RPOFigures) isRecorded() bool { return r.Within+r.Outside > 0 }
 
 func spanOrNone(seconds float64) string {
 	if seconds == 0 {
@@ -68,35 +155,43 @@ func spanOrNone(seconds float64) string {
 	return wording.SpanRoundedUp(seconds)
 }
 
-func (r RPOResource) riskText(seconds *float64) string {
+// allData is the data at risk while no other member has a usable copy.
+const allData = "all data"
+
+func (r RPOFigures) riskText(seconds *float64) string {
 	switch {
 	case seconds != nil:
 		return wording.SpanRoundedUp(*seconds)
 	case r.NoCopy > 0:
-		return "no copy"
+		return allData
+	case r.Verdict() == unprotected:
+		return notApplicable
 	}
 	return "unknown"
 }
 
-// worstText does not hide the time without a copy, in which all data was at risk.
-func (r RPOResource) worstText() string {
-	if r.NoCopy > 0 && r.Worst != nil {
-		return "no copy; else " + wording.SpanRoundedUp(*r.Worst)
+// worstText does not hide the time without a copy.
+func (r RPOFigures) worstText() string {
+	if r.NoCopy > 0 {
+		return allData
 	}
 	return r.riskText(r.Worst)
 }
 
-func (r RPOResource) p99Text() string { return r.riskText(r.P99) }
+func (r RPOFigures) p99Text() string { return r.riskText(r.P99) }
 
-func (r RPOResource) noStandbyText() string {
+func (r RPOFigures) noStandbyText() string {
 	if !r.isRecorded() {
-		return "unknown"
+		return r.riskText(nil)
 	}
 	return spanOrNone(r.NoStandby)
 }
 
 // withinText rounds down, so that only a period without a fault has 100 %.
-func (r RPOResource) withinText() string {
+func (r RPOFigures) withinText() string {
+	if r.Verdict() == unprotected {
+		return notApplicable
+	}
 	const tolerance = 1e-6 // of floating-point numbers
 	return fmt.Sprintf("%.2f %%", math.Floor(1e4*r.WithinRatio+tolerance)/100)
 }
@@ -107,18 +202,37 @@ type rpoLine struct {
 	Bad         bool // it needs attention
 }
 
-// Lines returns all that the report knows of a resource in words, apart from its failovers.
-func (r RPOResource) Lines() []rpoLine {
-	target := rpoTargetText(r.Target)
-	if len(r.OtherTargets) > 0 {
-		target += "; earlier " + strings.Join(lists.Map(r.OtherTargets, rpoTargetText), ", ") + ", and each counts for its time"
+// Lines returns all that the report knows of a resource in words, apart from its failovers and drills.
+func (r RPOResource) Lines() (lines []rpoLine) {
+	if r.DeletedAt != nil {
+		lines = append(lines, rpoLine{Label: "deleted", Text: r.DeletedAt.Format(rpoTimeFormat)})
 	}
-	lines := appendEach([]rpoLine{{Label: "RPO target", Text: target}}, "data at risk", r.riskLines())
+	if r.HasTarget() {
+		lines = append(lines, rpoLine{Label: "RPO target", Text: r.targetSentence()})
+	}
+	if r.RTOTarget != nil {
+		lines = append(lines, rpoLine{Label: "RTO target", Text: wording.SpanRoundedUp(*r.RTOTarget)})
+	}
+	if r.Unprotected > 0 {
+		text := "not yet protected for " + wording.SpanRoundedUp(r.Unprotected) + ", without a complete second copy"
+		lines = append(lines, rpoLine{"new resource", text, r.Verdict() == unprotected})
+	}
+	if r.Verdict() != unprotected {
+		lines = appendEach(lines, "data at risk", r.riskLines())
+		lines = append(lines,
+			rpoLine{"in target", r.shareSentence(), r.Outside > 0},
+			rpoLine{Label: "unknown", Text: spanOrNone(r.Unknown)},
+			rpoLine{"no standby", r.standbySentence(), r.NoStandby > 0},
+		)
+	}
+	if r.Site != nil {
+		lines = appendEach(lines, "site loss", r.Site.siteLines())
+	}
+	lines = append(lines, testLine("last drill", r.Drill))
+	if r.Deleted {
+		return lines
+	}
 	lines = append(lines,
-		rpoLine{"in target", r.shareSentence(), r.Outside > 0},
-		rpoLine{Label: "unknown", Text: spanOrNone(r.Unknown)},
-		rpoLine{"no standby", r.standbySentence(), r.NoStandby > 0},
-		testLine("last drill", r.Drill),
 		rpoLine{"last verify", r.Verify.Text + ": " + r.Verify.Detail, r.Verify.State == status.FactRisk},
 		testLine("archive check", r.ArchiveCheck),
 	)
@@ -128,6 +242,35 @@ func (r RPOResource) Lines() []rpoLine {
 	return appendEach(lines, "archive", lists.Map(r.Archives, func(a status.ArchiveReport) rpoLine {
 		return withProblem(strings.TrimPrefix(a.String(), "archive: "), a.Problem)
 	}))
+}
+
+func (r RPOFigures) targetSentence() string {
+	if len(r.OtherTargets) == 0 {
+		return rpoTargetText(r.Target)
+	}
+	return rpoTargetText(r.Target) + "; for a part of the period it was " + strings.Join(lists.Map(r.OtherTargets, rpoTargetText), " or ")
+}
+
+// siteLines describes the data at risk for the loss of the whole site of the primary.
+func (r RPOFigures) siteLines() (lines []rpoLine) {
+	if r.Unprotected > 0 {
+		text := "not yet protected for " + wording.SpanRoundedUp(r.Unprotected) + ", without a complete copy at another site"
+		lines = append(lines, rpoLine{Text: text, Bad: r.Verdict() == unprotected})
+	}
+	if r.Verdict() == unprotected {
+		return lines
+	}
+	lines = append(lines,
+		rpoLine{Text: "worst: " + r.worstText() + " at risk; the target is " + rpoTargetText(r.Target)},
+		rpoLine{Text: "in target: " + r.shareSentence(), Bad: r.Outside > 0},
+	)
+	if r.Unknown > 0 {
+		lines = append(lines, rpoLine{Text: "unknown: " + spanOrNone(r.Unknown)})
+	}
+	if r.NoStandby > 0 {
+		lines = append(lines, rpoLine{Text: "no standby at another site: " + spanOrNone(r.NoStandby), Bad: true})
+	}
+	return lines
 }
 
 func withProblem(text, problem string) rpoLine {
@@ -146,10 +289,10 @@ func appendEach(lines []rpoLine, label string, more []rpoLine) []rpoLine {
 	return append(lines, more...)
 }
 
-func (r RPOResource) riskLines() []rpoLine {
+func (r RPOFigures) riskLines() []rpoLine {
 	switch {
 	case r.Worst == nil && r.NoCopy > 0:
-		return []rpoLine{{Text: "no other member had a usable copy", Bad: true}}
+		return []rpoLine{{Text: "all data, because no other member had a usable copy", Bad: true}}
 	case r.Worst == nil:
 		return []rpoLine{{Text: "unknown: no primary has stored figures for this period; it does so about every 15 minutes"}}
 	}
@@ -161,19 +304,19 @@ func (r RPOResource) riskLines() []rpoLine {
 	if r.NoCopy == 0 {
 		return []rpoLine{{Text: "worst: " + worst}, percentile}
 	}
-	noCopy := "worst: no copy for " + wording.SpanRoundedUp(r.NoCopy) + ", as in a sync or a split brain"
-	return []rpoLine{{Text: noCopy, Bad: true}, {Text: "else at most " + worst}, percentile}
+	noCopy := "worst: all data for " + wording.SpanRoundedUp(r.NoCopy) + ", without a usable copy, as in a resync or a split brain"
+	return []rpoLine{{Text: noCopy, Bad: true}, {Text: "at all other times: at most " + worst}, percentile}
 }
 
-func (r RPOResource) standbySentence() string {
+func (r RPOFigures) standbySentence() string {
 	if r.NoCopy > 0 {
 		return r.noStandbyText() + "; no other usable copy for " + wording.SpanRoundedUp(r.NoCopy)
 	}
 	return r.noStandbyText()
 }
 
-func (r RPOResource) shareSentence() string {
-	text := r.withinText() + " of the time"
+func (r RPOFigures) shareSentence() string {
+	text := r.withinText() + " of " + wording.SpanRoundedUp(math.Round(r.judged()))
 	if r.Outside > 0 {
 		text += "; missed for " + wording.SpanRoundedUp(r.Outside)
 	}
@@ -220,7 +363,7 @@ func (f RPOFailover) CauseText() string {
 	return strings.TrimSpace(f.From + " " + f.Cause)
 }
 
-// LossText tells what was lost.
+// LossText tells what was lost, and how sure that is.
 func (f RPOFailover) LossText() string {
 	var parts []string
 	switch {
@@ -230,27 +373,67 @@ func (f RPOFailover) LossText() string {
 	default:
 		parts = append(parts, "at most "+wording.SpanRoundedUp(*f.LossSeconds)+" of writes")
 	}
-	if f.LossBytes != nil && *f.LossBytes > 0 {
+	hasBytes := f.LossBytes != nil && *f.LossBytes > 0
+	switch {
+	case hasBytes && f.Measured:
+		parts = append(parts, wording.SizeText(*f.LossBytes)+" of log")
+	case hasBytes:
 		parts = append(parts, "at least "+wording.SizeText(*f.LossBytes))
 	}
-	if parts == nil {
+	text := strings.Join(parts, ", ")
+	switch {
+	case parts == nil:
 		return "unknown"
+	case f.Measured:
+		return text + " (measured)"
+	case f.LossSeconds == nil:
+		return text + "; the upper limit is unknown"
 	}
-	return strings.Join(parts, ", ")
+	return text
 }
 
-// RTOText tells how long the service was down.
+// MissesRTO reports whether the outage is known to have lasted longer than the target.
+func (f RPOFailover) MissesRTO() bool { return f.RTOMet != nil && !*f.RTOMet }
+
+// RTOText tells how long the service was down, and whether that has met the target.
 func (f RPOFailover) RTOText() string {
-	if f.RTO == nil {
+	switch {
+	case f.RTO == nil:
 		return "unknown"
+	case f.RTOMet == nil:
+		return wording.SpanRoundedUp(*f.RTO)
+	case *f.RTOMet:
+		return wording.SpanRoundedUp(*f.RTO) + ", met"
 	}
-	return wording.SpanRoundedUp(*f.RTO)
+	return wording.SpanRoundedUp(*f.RTO) + ", missed"
 }
+
+// HasFailed is false also for a drill that was interrupted.
+func (d RPODrill) HasFailed() bool { return d.Result == eventlog.Failed }
+
+// ResultText tells how the drill has ended, and why if it has not passed.
+func (d RPODrill) ResultText() string {
+	result := string(d.Result)
+	if d.Result == eventlog.Succeeded {
+		result = "passed"
+	}
+	text := fmt.Sprintf("%s on %s after %s", result, d.Host, wording.SpanRoundedUp(d.Seconds))
+	if _, cause, ok := strings.Cut(d.Text, ": "); ok {
+		text += ": " + strings.TrimSuffix(cause, ".")
+	}
+	return text
+}
+
+// TestedText names the steps of the drill.
+func (d RPODrill) TestedText() string { return cmp.Or(d.Tested, "not recorded") }
 
 // Notes returns what limits the report as a whole.
-func (r *RPOReport) Notes() []string {
-	if len(r.Silent) == 0 {
-		return nil
+func (r *RPOReport) Notes() (notes []string) {
+	if len(r.Silent) > 0 {
+		notes = append(notes, "the newest figures and failovers of unreachable nodes may be missing: "+strings.Join(r.Silent, ", "))
 	}
-	return []string{"the newest figures and failovers of unreachable nodes may be missing: " + strings.Join(r.Silent, ", ")}
+	if len(r.WithGaps) > 0 {
+		notes = append(notes, "events may be missing from nodes whose marsd was killed or could not write: "+strings.Join(r.WithGaps, ", "))
+	}
+	return notes
 }

@@ -56,7 +56,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 		"set-target":       {"offsite", "$DIR/backup"}, "set-archive-wish": {"r0", "offsite", "7d"}, "set-retention-wish": {"r0", "1h"},
 		"backup": {"r0", "$DIR/backup"}, "set-archive": {"r0", "$DIR/backup", "7d"}, "set-follow": {"r0", "on"},
 		"clone": {"r0", "r1"}, "list": {"settings"}, "set-auto-failover": {"r0", "off"},
-		"set-verify-interval": {"r0", "7d"}, "set-rehearse": {"r0", "7d"},
+		"set-verify-interval": {"r0", "7d"}, "set-rehearse": {"r0", "7d"}, "set-rpo": {"r0", "30s"}, "set-rto": {"r0", "5min"},
 		"log-dump": {"$ROOT/resource-r0/log-000000001-hosta"}, "log-verify": {"$ROOT/resource-r0/log-000000001-hosta"},
 	}
 	ran := 0
