@@ -129,7 +129,7 @@ var notDrawn = map[string]string{
 	`reset-pool`:     "a simulated node keeps its storage",
 	`timeline|wait-.*|update-cluster|notify-test`: "it only asks marsd for a fresh answer",
 	`(set-)?emergency-limit`:                      "writes of emergency mode have no order; the seeds of TestSim cover that mode",
-	`set-disk|(de)?activate-guest|set-(global-.*|sync-limit-value|.*digests|block-size|check-limits|traffic-limit|verify-interval)`: "it changes neither the content nor the order of events",
+	`set-disk|(de)?activate-guest|set-(global-.*|sync-limit-value|.*digests|block-size|check-limits|rpo|rto|traffic-limit|verify-interval)`: "it changes neither the content nor the order of events",
 }
 
 // TestAllCommandsAreDrawn: each command that can change something is drawn, or has a reason why it is not.
