@@ -32,12 +32,17 @@ func TestContact(t *testing.T) {
 		host    string // b is a peer, a this node
 		ended   bool
 		silence time.Duration
+		missed  Absence
 	}{
 		{name: "stamps only", time: "940.000000000", host: "b", silence: time.Minute},
 		{name: "stopped", time: "999.000000000", alive: "0", host: "b", ended: true, silence: time.Second},
 		{name: "marsd has contact", time: "940.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second}}, silence: FreshAge},
 		{name: "marsd has no contact", time: "999.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: silent("b", Silence{For: time.Hour})}}, silence: time.Hour},
-		{name: "silent since marsd was started", time: "100.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: silent("b", Silence{For: time.Minute, AtLeast: true})}}, silence: 15 * time.Minute},
+		{name: "silent since marsd was started", time: "100.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: silent("b", Silence{For: time.Minute, AtLeast: true})}}, silence: 15 * time.Minute, missed: WasDown},
+		{name: "a heartbeat has come late", time: "940.000000000", host: "b", silence: time.Minute, missed: WasCutOff,
+			daemon: &Daemon{Locked: true, Measured: &Measured{Silent: silent("b", Silence{For: time.Hour, Relayed: true})}}},
+		{name: "ahead, a heartbeat has come late", now: ahead, time: "29800.000000000", host: "b", silence: time.Hour, missed: WasCutOff,
+			daemon: &Daemon{Locked: true, Measured: &Measured{Silent: silent("b", Silence{For: time.Hour, Relayed: true})}}},
 		{name: "ahead, silent peer", now: ahead, time: "29800.000000000", host: "b", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: silent("b", Silence{For: time.Hour})}}, silence: time.Hour},
 		{name: "ahead, contact until marsd of this node was killed", now: ahead, time: "29800.000000000", host: "b", daemon: &Daemon{Locked: false, Measured: &Measured{Age: time.Hour}}, silence: time.Hour},
 		{name: "own marsd runs", time: "999.000000000", host: "a", daemon: &Daemon{Locked: true, Measured: &Measured{Age: time.Second}}, silence: time.Second},
@@ -59,7 +64,7 @@ func TestContact(t *testing.T) {
 			l["actual-"+c.host+"/alive"] = c.alive
 		}
 		x := Context{Tree: l, Node: "a", Now: symlinktree.Stamp(c.now) * 1e9, Real: time.Unix(1000, 0), Daemon: c.daemon}
-		if got, want := x.Contact(c.host), (Contact{true, c.ended, c.silence, got.Missed}); got != want {
+		if got, want := x.Contact(c.host), (Contact{true, c.ended, c.silence, c.missed}); got != want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, want)
 		}
 	}
@@ -69,10 +74,10 @@ func TestContact(t *testing.T) {
 }
 
 func TestMeasured(t *testing.T) {
-	m := Measured{Silent: map[string]Silence{"b": {For: 90 * time.Second}, "sum": {For: time.Minute, AtLeast: true, Calls: true}}}
+	m := Measured{Silent: map[string]Silence{"b": {For: 90 * time.Second, Relayed: true}, "sum": {For: time.Minute, AtLeast: true, Calls: true}}}
 	text := m.Encode("x", time.Hour)
 	got := ParseMeasured(text, "x", time.Hour+10*time.Second)
-	if got == nil || got.Age != 10*time.Second || len(got.Silent) != 2 || got.Silent["b"] != (Silence{For: 100 * time.Second}) || got.Silent["sum"] != (Silence{For: 70 * time.Second, AtLeast: true, Calls: true}) {
+	if got == nil || got.Age != 10*time.Second || len(got.Silent) != 2 || got.Silent["b"] != (Silence{For: 100 * time.Second, Relayed: true}) || got.Silent["sum"] != (Silence{For: 70 * time.Second, AtLeast: true, Calls: true}) {
 		t.Errorf("after 10 s in the file: %+v", got)
 	}
 	if ParseMeasured(text, "y", time.Hour) != nil {
