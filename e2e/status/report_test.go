@@ -248,7 +248,7 @@ func checkReportPage(t *testing.T, n *rig.Node) {
 		if name == "report-paper" {
 			b.call(nil, "Emulation.setEmulatedMedia", map[string]any{"media": "print"})
 		}
-		b.Shows("RPO missed", "else at most 12 h", "unknown 2 d", "forced, from hosta to hostb")
+		b.Shows("RPO missed", "at all other times: at most 12 h", "unknown 2 d", "forced, from hosta to hostb")
 		b.WantAllVisible(width)
 		b.Picture(name)
 	}
