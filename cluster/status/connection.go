@@ -83,8 +83,8 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command = "marsadm set-key " + from + " " + input.ShellWord(m.Reason.Arg(message.NodeKey))
 		l.commandHost = c.OrderingHost(to, others)
 	case code == message.TimedOut: // the machine answers, but no message of marsd arrives
-		// The kernel also answers for a frozen marsd, so only a heartbeat or a call shows that marsd runs.
-		l.running = !c.Silent(to) || c.measured().contactsUs(to)
+		// The kernel of a frozen marsd accepts connections, and keeps the open ones alive. Only a heartbeat shows that it runs.
+		l.running = !c.Silent(to)
 		l.commandHost = from
 		l.hint = timeoutHint(to)
 		l.command = fullSizePing(ping)

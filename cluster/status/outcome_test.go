@@ -60,6 +60,10 @@ func TestFrozenNodeDoesNotRun(t *testing.T) {
 			"actual-b/msg-needed-connection-with-a":    "910.000000000 910.000000000 no TLS handshake",
 			"actual-b/reason-needed-connection-with-a": `910.000000000 910.000000000 timed-out cause="no TLS handshake"`,
 		})
+		c.Daemon = &Daemon{Locked: true, Measured: &Measured{Age: time.Second}}
+		if !runs { // its kernel still acknowledges the stream of links
+			c.Daemon.Measured.Silent = map[string]Silence{"a": {For: 100 * time.Second, Calls: true}}
+		}
 		if l := c.checkConnection("b", "a"); l.running != runs || l.hint != timeoutHint("a") {
 			t.Errorf("%s: %+v", member, l)
 		}
@@ -74,7 +78,8 @@ func TestCodeMutants(t *testing.T) {
 			{Name: "an outage solves a problem", In: "status.Context.whyUnobserved", Old: "case c.Silent(host):", New: "case false:"},
 			{Name: "a hidden lag is over", In: "status.Context.OutcomeOf", Old: "c.stillLags(host)", New: "false"},
 			{Name: "a deletion solves a problem", In: "status.Context.deletionSince", Old: "wasDeleted ||", New: "wasDeleted &&"},
-			{Name: "a frozen marsd runs", In: "status.Context.checkConnection", Old: "l.running = !c.Silent(to) ||", New: "l.running = true ||"},
+			{Name: "a frozen marsd runs", In: "status.Context.checkConnection", Old: "l.running = !c.Silent(to)",
+				New: "l.running = !c.Silent(to) || c.measured().contactsUs(to)"},
 		},
 	})
 }

@@ -117,8 +117,11 @@ type interval struct{ begin, end time.Time }
 func (l RPOLife) beforeFirstCopy() (unprotected []interval, rest []dated) {
 	// The first record can have no length, and then shows neither a copy nor the lack of one.
 	first := slices.IndexFunc(l.records, func(r dated) bool { return r.known() > 0 })
-	if first < 0 || l.records[0].age == 0 || l.records[first].hadCopy() {
+	if first < 0 || l.records[0].age == 0 {
 		return nil, l.records
+	}
+	if l.records[first].hadCopy() && l.records[0].age > firstSampleDelay {
+		return nil, l.records // nothing tells when the copy was complete
 	}
 	creator, reached := l.records[0].node, l.Created
 	for i, r := range l.records {

@@ -47,6 +47,18 @@ func TestNotYetProtected(t *testing.T) {
 	wantTimes(t, f, 2*time.Second, 2*time.Second, 0)
 }
 
+// A small resource can have its copy before the first sample. That leaves no unknown time, however short.
+func TestCopyBeforeTheFirstSample(t *testing.T) {
+	w := newWorld(t)
+	n := w.boot("a")
+	n.meter.End("r0", n.uptime())
+	w.elapsed += time.Minute
+	n.meter.Begin("r0", n.uptime(), func() (time.Duration, bool) { return time.Second, true })
+	n.idle(time.Hour)
+	n.stop()
+	wantTimes(t, w.period("").Figures(), time.Hour, 0, 0)
+}
+
 // While a member joins, a sample can be unknown. The time in which marsd was down stays unknown.
 func TestHolesBeforeTheFirstCopy(t *testing.T) {
 	w := newWorld(t)

@@ -261,7 +261,7 @@ func (r RPOFigures) siteLines() (lines []rpoLine) {
 		return lines
 	}
 	lines = append(lines,
-		rpoLine{Text: "worst: " + r.worstText() + " at risk; the target is " + rpoTargetText(r.Target)},
+		rpoLine{Text: "worst: " + r.worstText() + "; the target is " + rpoTargetText(r.Target)},
 		rpoLine{Text: "in target: " + r.shareSentence(), Bad: r.Outside > 0},
 	)
 	if r.Unknown > 0 {
@@ -316,7 +316,7 @@ func (r RPOFigures) standbySentence() string {
 }
 
 func (r RPOFigures) shareSentence() string {
-	text := r.withinText() + " of " + wording.SpanRoundedUp(math.Round(r.judged()))
+	text := r.withinText() + " of " + wording.SpanRoundedUp(math.Round(1e3*r.judged())/1e3)
 	if r.Outside > 0 {
 		text += "; missed for " + wording.SpanRoundedUp(r.Outside)
 	}
