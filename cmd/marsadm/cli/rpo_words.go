@@ -111,7 +111,7 @@ func (r RPOResource) siteCell() string {
 	switch {
 	case r.Site == nil:
 		return notApplicable
-	case r.Site.Verdict() == unprotected:
+	case r.Site.Unprotected > 0 && !r.Site.isRecorded():
 		return allData
 	}
 	return r.Site.worstText()
