@@ -49,7 +49,8 @@ func TestProblemEndsOnlyForAllItsResources(t *testing.T) {
 		"the second is hidden":    {map[string]status.Outcome{"r1": hidden}, ""},
 		"the second lasts":        {map[string]status.Outcome{"r1": {Kind: status.OutcomeLasts}}, ""},
 		"one deleted, one hidden": {map[string]status.Outcome{"r0": deleted, "r1": hidden}, ""},
-		"one deleted, one solved": {map[string]status.Outcome{"r0": deleted}, "resolved MARS RESOLVED: " + text + " (for r0 only because the resource was deleted)"},
+		"one deleted, one solved": {map[string]status.Outcome{"r0": deleted},
+			"resolved MARS RESOLVED: " + text + " (for r0 only because the resource was deleted)"},
 		"both resources are deleted": {map[string]status.Outcome{"r0": deleted, "r1": deleted},
 			"deleted MARS DELETED: the resource was deleted, which ends this problem: " + text},
 	} {

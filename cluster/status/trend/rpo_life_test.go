@@ -137,7 +137,8 @@ func TestCodeMutants(t *testing.T) {
 			{Name: "a period has later records", In: "trend.RPOLife.Period", Old: " && r.begin.Before(until)", New: ""},
 			{Name: "a new resource has the figures of a deleted one", In: "trend.RPOHistory.Lives", Old: "note(created, h.now)", New: ""},
 			{Name: "an unobserved problem ends",
-				In: "trend.observer.problems", Old: "o.noteUnobserved(p, outcome, now)", New: "events = append(events, o.end(p, status.Outcome{}, now))"},
+				In: "trend.observer.problems", Old: "o.noteUnobserved(p, outcome, now)",
+				New: "events = append(events, o.end(p, status.Outcome{}, now))"},
 			{Name: "the best copy stands for the loss of a site", In: "trend.riskSampler.add", Old: "RPOSample(siteRisk)", New: "RPOSample(risk)"},
 		},
 	})

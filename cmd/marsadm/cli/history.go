@@ -188,7 +188,7 @@ func (p *page) events(list []trend.Event, now time.Time) {
 }
 
 var eventColours = map[trend.Kind]string{trend.FellBehind: yellow, trend.PeerLost: red, trend.EmergencyBegun: red,
-	trend.ProblemFound: yellow, trend.FailedOver: red,
+	trend.ProblemFound: yellow, trend.ProblemUnknown: yellow, trend.FailedOver: red,
 	trend.CaughtUp: green, trend.PeerReturned: green, trend.EmergencyEnded: green, trend.ProblemGone: green,
 	trend.SyncEnded: green, trend.RoleChanged: cyan}
 
