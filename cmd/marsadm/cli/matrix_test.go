@@ -178,7 +178,8 @@ restore $DIR/none $DIR/restored                                    | R R R R R R
 archive wait r0                                                    | R R R R R R R R R R R R R R
 set-target t $ROOT/backup                                          | R R R R R R R R R R R R R R
 set-archive-wish r0 t 7d                                           | R R R R R R R R R R R R R R
-set-rpo,set-rto r0 30s                                             | R D D D D D D D D D D D D D
+set-rpo r0 30s                                                     | R D D D D D D D D D D D D D
+set-rto r0 5min                                                    | R D D D D D D D D D D D D D
 set-rehearse r0 7d                                                 | R D D D D D D D D D D D D D
 set-retention-wish r0 24h                                          | R D D D D D D D D D D D D D
 set-archive r0 /backup 7d                                          | R R R R R R R R R R R R R R
