@@ -84,7 +84,8 @@ func (m *model) observeOutage() {
 		x.partitionAt = m.w.now()
 	}
 	d := m.device(m.latest)
-	logFails := d != nil && d.eng.Status().Mode == device.LogFailed
+	stillFails := x.downAt > 0 && x.logFails && m.machines[m.latest].diskFault == "fail-log" // each new log fails, too
+	logFails := stillFails || (d != nil && d.eng.Status().Mode == device.LogFailed)
 	switch {
 	case !logFails && !m.machines[m.latest].stopped:
 		x.downAt = 0

@@ -11,8 +11,8 @@ import (
 	"mars/cluster/model/message"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
-	"mars/internal/sys/wait"
 	"mars/internal/sys/linux"
+	"mars/internal/sys/wait"
 	"mars/symlinktree"
 )
 
