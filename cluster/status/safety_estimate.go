@@ -57,25 +57,35 @@ func (c *Context) MeasureLostWrites(successor string, fork logfile.Position) (by
 		return 0, 0, true
 	}
 	first, isExact, hasFirst := c.writtenAt(fork)
-	last, hasLast := c.lastWritten(fork)
+	last, hasLast := c.lastWritten(fork, bytes)
 	if !isExact || !hasFirst || !hasLast || last.Before(first) {
 		return 0, 0, false
 	}
 	return bytes, max(last.Sub(first), time.Millisecond), true
 }
 
-// lastWritten returns the stamp of the last record that this node has written after a position.
-func (c *Context) lastWritten(after logfile.Position) (stamp time.Time, ok bool) {
+// lastWritten returns the stamp of the last record that this node has written after a fork. ok is false if its logs lack
+// any of the bytes since then, because a part of them would give too short a time.
+func (c *Context) lastWritten(fork logfile.Position, bytes int64) (stamp time.Time, ok bool) {
 	if c.Logs == nil || c.Written == nil {
 		return stamp, false
 	}
 	var end logfile.Position
+	var present int64
 	for _, log := range c.Logs(c.Res) {
-		if log.Name.Host == c.Node && log.Size > 0 && log.Name.Seq >= max(after.Log.Seq, end.Log.Seq) {
+		switch {
+		case log.Name.Host != c.Node || log.Name.Seq < fork.Log.Seq || log.Size == 0:
+			continue
+		case log.Name == fork.Log:
+			present += max(0, log.Size-fork.Offset)
+		default:
+			present += log.Size
+		}
+		if log.Name.Seq > end.Log.Seq {
 			end = logfile.Position{Log: log.Name, Offset: log.Size}
 		}
 	}
-	if end.Log.IsZero() {
+	if present < bytes {
 		return stamp, false
 	}
 	return c.Written(c.Res, end)

@@ -96,6 +96,9 @@ func forcedCause(old status.Contact) string {
 
 // lostTime returns an upper limit for the time in which the old primary has made the writes that the new one lacks.
 func lostTime(c status.Context, h *history.History, p promotion) time.Duration {
+	if h.Relate(p.from, c.Node).Kind == history.Unknown {
+		return loss.Unknown // the links do not tell what is lost
+	}
 	reach := rules.Reach{
 		Has: p.previous, End: p.previous, Writer: p.from,
 		Lost: h.WrittenBeyond(p.from, c.Node), Unlogged: h.HasUnlogged(p.from, c.Node),
