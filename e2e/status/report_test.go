@@ -136,6 +136,7 @@ func TestReportOfAMonth(t *testing.T) {
 	a, b, now := m.a, m.b, m.calendar.Now
 	created := now()
 	rig.Replicate(a, b, 4*rig.MiB)
+	a.Adm("set-verify-interval", "r0", "0") // a scrub that a skip makes due would count as a write during the whole skip
 	m.workDays(a, b, 3)
 
 	m.Isolate(b)
@@ -215,7 +216,7 @@ func TestReportOfAMonth(t *testing.T) {
 			{"outside", f.Outside, outside},
 			{"unknown", f.Unknown, unknown},
 			{"without a standby", f.NoStandby, outage + alone},
-			{"the limit of the loss", *failover.Loss, recovered.Sub(lost)},
+			{"the loss that a has measured", *failover.Loss, failed.Sub(lost)},
 			{"the RTO", *failover.RTO, recovered.Sub(failed)},
 		} {
 			t.Logf("%s: %s: %.0f s, measured %.0f s", n.Name, x.name, x.got, x.want.Seconds())
