@@ -83,7 +83,8 @@ func (c *Context) checkConnection(from, to string) connection {
 		l.command = "marsadm set-key " + from + " " + input.ShellWord(m.Reason.Arg(message.NodeKey))
 		l.commandHost = c.OrderingHost(to, others)
 	case code == message.TimedOut: // the machine answers, but no message of marsd arrives
-		l.running = true
+		// The kernel of a frozen marsd accepts connections, and keeps the open ones alive. Only a heartbeat shows that it runs.
+		l.running = !c.Silent(to)
 		l.commandHost = from
 		l.hint = timeoutHint(to)
 		l.command = fullSizePing(ping)

@@ -54,6 +54,7 @@ func TestDocumentOfVersion1(t *testing.T) {
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"replace-after"`), []byte(`"rehearse":"off","replace-after"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"copies":"manual"`), []byte(`"checksums":"on","copies":"manual"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"verify-interval":"off"`), []byte(`"verify-interval":"30d"`), 1)
+	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`"spread"`), []byte(`"rpo":"off","rto":"off","spread"`), 1)
 	withLaterKeys = bytes.Replace(withLaterKeys, []byte(`]}`), []byte(`],"safe_defaults":true}`), 1)
 	if got := Document(tree, "r"); !bytes.Equal(got, withLaterKeys) {
 		t.Errorf("the document is %s", got)
