@@ -30,8 +30,6 @@ func (r *Reader) view() view {
 	}
 }
 
-func (v view) isPrimary(host string) bool { return schema.IsPrimary.Of(v.res, host).Get(v.links) }
-
 func (v view) diskPosition(host string) logfile.Position {
 	return schema.Replay.Of(v.res, host).Get(v.links).Start()
 }

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"mars/cluster/plan"
+	"mars/cluster/model/member"
 	"mars/internal/format/schema"
 	"mars/symlinktree"
 )
@@ -59,14 +59,15 @@ func untilSlot(r symlinktree.Resource, last time.Time, interval time.Duration) t
 // equal. It returns false for a single copy, and while a member is still syncing.
 func newCopy(s *symlinktree.Snapshot, r symlinktree.Resource, lastRequest symlinktree.Stamp) (synced symlinktree.Stamp, exists bool) {
 	members := symlinktree.Members(s, r)
-	for _, m := range members {
-		if schema.Verified.Of(r, m).Get(s).Equal != 0 {
+	for _, host := range members {
+		state := member.Read(s, r, host)
+		if state.OwnVerdict().Equal != 0 {
 			continue
 		}
-		if in := plan.ReadMemberState(s, r, m); !in.Consistent() {
+		if state.Disk() != member.Consistent {
 			return 0, false
 		}
-		synced = max(synced, schema.SyncStatus.Of(r, m).Read(s).Stamp)
+		synced = max(synced, state.SyncCursor().Stamp)
 	}
 	return synced, len(members) > 1 && synced > lastRequest
 }
