@@ -324,12 +324,11 @@ var (
 		"the resync reads these blocks from {replica}, which has a healthy copy. The action hands over to that member",
 		"marsadm primary {res}{live}", "{replica}", aboutSource)
 	condFetchPaused = replicationConditions.add("fetch-paused", Warning, "replication",
-		"fetching is paused on {host}, which lacks at least {left} of log",
+		"fetching is paused on {host}{unfetched}",
 		"{host} gets no new data",
 		"marsadm resume-fetch {res}", "{host}")
 	condFetchPausedSilent = replicationConditions.add("fetch-paused-silent", Warning, "replication",
-		"fetching is paused on {host}, which lacks at least {left} of log, and the primary {primary} has been "+
-			"unreachable for {age}",
+		"fetching is paused on {host}{unfetched}, and the primary {primary} has been unreachable for {age}",
 		"if {primary} stays down, fail over on {host}: marsadm failover {res}. "+
 			"If {primary} comes back instead: marsadm resume-fetch {res}{hint}",
 		"{command}", "{at}", lostPrimary)

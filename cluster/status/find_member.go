@@ -146,7 +146,7 @@ func (x *finder) paused(m string) *Finding {
 	case x.isOff(schema.Attach, m):
 		return add(condDetached, schema.Attach, 0)
 	case x.isOff(schema.Connect, m):
-		f := x.fetchPaused(m, wording.Bytes(a.FetchRest()))
+		f := x.fetchPaused(m, a.FetchRest())
 		f.State = ""
 		return f
 	case x.isOff(schema.AllowReplay, m):

@@ -150,7 +150,7 @@ func (x *finder) fetch() {
 	}
 	left := wording.Bytes(r.Fetch.Rest)
 	if !r.Wanted.Fetch {
-		x.fetchPaused(r.Host, left)
+		x.fetchPaused(r.Host, r.Fetch.Rest)
 		x.primarySilent()
 		return
 	}
@@ -172,7 +172,11 @@ func (x *finder) awaitsRelay() bool {
 
 // fetchPaused reports a member on which fetch is off. While the primary is unreachable, that is a step of a failover,
 // so the advice is not resume-fetch.
-func (x *finder) fetchPaused(host, left string) *Finding {
+func (x *finder) fetchPaused(host string, rest int64) *Finding {
+	var unfetched string
+	if rest > 0 {
+		unfetched = ", which lacks at least " + wording.Bytes(rest) + " of log"
+	}
 	p, link := x.Designated(), schema.Connect.Of(x.Res, host).Path
 	k := x.Contact(p)
 	primaryIsLost := p != "" && k.Heard && x.Silent(p)
@@ -180,11 +184,11 @@ func (x *finder) fetchPaused(host, left string) *Finding {
 		primaryIsLost = !x.secretDiffers(p)
 	}
 	if !primaryIsLost || x.successor(p, member.Paused) != host {
-		return x.Add(condFetchPaused, link, "host", host, "member", host, "left", left)
+		return x.Add(condFetchPaused, link, "host", host, "member", host, "unfetched", unfetched)
 	}
 	l := x.checkConnection(x.Node, p)
 	x.reported[p] = true
-	return x.Add(condFetchPausedSilent, link, "host", host, "member", host, "left", left,
+	return x.Add(condFetchPausedSilent, link, "host", host, "member", host, "unfetched", unfetched,
 		"age", wording.AgeText(k.Silence.Seconds()), "hint", l.hint, "command", l.command, "at", l.commandHost).
 		Worse(x.ResourceLimits().Silent.Rising(k.Silence.Seconds()))
 }

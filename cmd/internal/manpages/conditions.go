@@ -50,7 +50,7 @@ const varies = "varies"
 var (
 	placeholder = regexp.MustCompile(`\{\w+\}`)
 	// addition matches a word with the placeholders for optional details after it.
-	addition = regexp.MustCompile(`(\S)(\{(reason|hint|remaining|others|choice|use|value|reserve|escape|live|` +
+	addition = regexp.MustCompile(`(\S)(\{(reason|hint|remaining|unfetched|others|choice|use|value|reserve|escape|live|` +
 		`alone|look|progress|states)\})+`)
 )
 

@@ -45,7 +45,7 @@ func newCharts(t *trend.Trend, resources []string, until time.Time) []chart {
 			newChart("Application writes", writes, from, until, 1<<20, func(v float64) string {
 				return wording.SizeText(int64(v)) + "/s"
 			}),
-			newChart("Largest lag", lag, from, until, 1, wording.SpanText),
+			newChart("Largest lag", lag, from, until, 1, spanText),
 		}
 	}
 	return nil
@@ -114,4 +114,12 @@ func newChart(title string, curve []float64, from, until time.Time, least float6
 	}
 	return chart{Title: title, Most: highest, From: from.Format("15:04"), Until: until.Format("15:04"),
 		Width: len(curve) - 1, Line: line.String(), Area: area.String()}
+}
+
+// spanText returns a duration with units, as the whole page shows it. A long one is rounded up.
+func spanText(seconds float64) string {
+	if seconds < time.Minute.Seconds() {
+		return wording.SpanText(seconds)
+	}
+	return wording.SpanRoundedUp(seconds)
 }

@@ -304,7 +304,7 @@ func TestPageIsShared(t *testing.T) {
 func TestPageNamesDelay(t *testing.T) {
 	rest, lag := int64(4096), 590.0
 	state := &status.ReplicaState{ReplicationState: "Replaying", DiskState: "OutDated", ReplayDelay: 600}
-	if got := stateText(status.MemberSummary{State: state, Rest: &rest, Lag: &lag}); !strings.HasSuffix(got, "behind, delayed by "+wording.SpanText(600)) {
+	if got := stateText(status.MemberSummary{State: state, Rest: &rest, Lag: &lag}); !strings.HasSuffix(got, "behind, delayed by 10 min") {
 		t.Errorf("the state is %q, want its lag and its delay", got)
 	}
 }

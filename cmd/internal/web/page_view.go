@@ -339,7 +339,7 @@ func stateText(m status.MemberSummary) string {
 		words = append(words, wording.AgeText(*m.Lag)+" behind")
 	}
 	if st.ReplayDelay > 0 && m.Rest != nil && *m.Rest > 0 {
-		words = append(words, "delayed by "+wording.SpanText(st.ReplayDelay))
+		words = append(words, "delayed by "+spanText(st.ReplayDelay))
 	}
 	if len(words) == 0 {
 		return upToDate

@@ -58,7 +58,7 @@ func newVerified(r *schema.VerifyReport) *verified {
 	for _, c := range r.Copies {
 		p := proof{Host: status.Printable(c.Host), Badge: fine, Outcome: status.Printable(c.Text), Age: "never verified"}
 		if c.EqualAge != nil {
-			p.Age = "verified " + schema.Days(*c.EqualAge, wording.SpanText) + " ago"
+			p.Age = "verified " + wording.AgeText(*c.EqualAge) + " ago"
 		}
 		switch {
 		case c.Defect != nil:
