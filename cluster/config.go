@@ -123,7 +123,7 @@ type Config struct {
 	// BlockDevices are the devices of the kernel; nil: none, clients use the sockets.
 	BlockDevices export.BlockDevices
 	FuseDevices  export.FuseMaker // makes devices for marsadm attach-fuse where there are no BlockDevices; nil: none
-	Inherited    export.Handed    // parts of devices that an earlier marsd has handed over; Run uses them up
+	Inherited    export.Handed    // parts of devices that an earlier marsd has handed over, which Run uses up; nil: no reload
 	TreePoll     time.Duration    // poll interval of a tree whose file layer has no change events
 }
 

@@ -146,6 +146,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err := n.workers.ForgetOlderRun(n.tree); err != nil {
 		return err
 	}
+	isReload := n.cfg.Inherited != nil
 	n.leftovers.Inherit(n.tree, n.cfg.Inherited)
 	n.cfg.Inherited = nil
 	defer n.leftovers.ReleaseInherited()
@@ -182,6 +183,9 @@ func (n *Node) Run(ctx context.Context) error {
 	n.events = events.New(n.eventsConfig())
 	n.server = n.peers.NewServer(n.id, n.newHandler())
 	n.merger.Start()
+	if !isReload {
+		n.status.RenewAlive()
+	}
 	n.status.ResetStaleStatus(n.leftovers)
 	n.triggers.AllowPresentUnits()
 	n.openServices(ctx)

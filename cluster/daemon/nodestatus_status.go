@@ -149,7 +149,6 @@ func (p *StatusPublisher) publishInodes() {
 // credible: there is no device, and no disk is open. is-primary stays until the real end of this node's log is known.
 func (p *StatusPublisher) ResetStaleStatus(left *export.Leftovers) {
 	node := p.cfg.Node
-	p.renewAlive()
 	for _, r := range symlinktree.Resources(p.cfg.Tree.Snapshot()) {
 		var stale []string
 		if !left.Has(r) { // else a process may have a device open, and wait for this marsd
@@ -166,9 +165,9 @@ func (p *StatusPublisher) ResetStaleStatus(left *export.Leftovers) {
 	}
 }
 
-// renewAlive gives the link alive the stamp of this start, although a killed marsd has left it on. A failover on another
+// RenewAlive gives the link alive the stamp of this start, although a killed marsd has left it on. A failover on another
 // node learns from that stamp that this node was down.
-func (p *StatusPublisher) renewAlive() {
+func (p *StatusPublisher) RenewAlive() {
 	alive := schema.Alive.Of(p.cfg.Node)
 	if !alive.Get(p.cfg.Tree) {
 		return

@@ -28,6 +28,7 @@ var lossMutants = map[string]struct{ scenario, rule string }{
 	"ordinary-loss-is-unknown":    {"loss-ordinary", "vague"},
 	"measurement-is-ignored":      {"loss-ordinary", "measured"},
 	"kill-forgets-failover":       {"loss-killed-successor", "record"},
+	"last-writer-is-old-primary":  {"loss-behind-handover", "record"},
 	"detection-is-no-outage":      {"loss-failed-log", "outage"},
 }
 

@@ -77,6 +77,8 @@ type finder struct {
 
 	// Explained: a cause of the replication problem was found. Its effects are left out.
 	Explained bool
+	// hasReplication: the sync, fetch and replay of the replica were examined.
+	hasReplication bool
 
 	r        *Report          // nil: the conditions of a node are searched
 	reported map[string]bool  // members whose silence was reported, and links whose meaning was

@@ -296,7 +296,7 @@ var (
 	condSyncPaused = replicationConditions.add("sync-paused", Critical, "replication",
 		"syncing is paused on {host} at {done}, {left} left",
 		"{host} cannot be promoted",
-		"marsadm resume-sync {res}", "{host}")
+		"marsadm resume-sync {res}", "{host}", hiddenByCause)
 	CondSyncRunning = replicationConditions.add("sync-running", Warning, "disk",
 		"{host} is syncing its disk, {left} left{remaining}",
 		"{host} cannot be promoted until it has finished. Watch that the remaining amount shrinks",
@@ -313,7 +313,7 @@ var (
 	condSyncWaiting = replicationConditions.add("sync-waiting", Critical, "disk",
 		"{host} is waiting to sync its disk, {left} left{reason}",
 		"{host} cannot be promoted{hint}",
-		"{command}", "{at}")
+		"{command}", "{at}", hiddenByCause)
 	condSourceUnreadable = replicationConditions.add("source-unreadable", Critical, "",
 		"disk {sourcedisk} of the primary {primary} failed: {error}. "+
 			"No other reachable member has an intact copy of these blocks",
@@ -326,7 +326,7 @@ var (
 	condFetchPaused = replicationConditions.add("fetch-paused", Warning, "replication",
 		"fetching is paused on {host}{unfetched}",
 		"{host} gets no new data",
-		"marsadm resume-fetch {res}", "{host}")
+		"marsadm resume-fetch {res}", "{host}", hiddenByCause)
 	condFetchPausedSilent = replicationConditions.add("fetch-paused-silent", Warning, "replication",
 		"fetching is paused on {host}{unfetched}, and the primary {primary} has been unreachable for {age}",
 		"if {primary} stays down, fail over on {host}: marsadm failover {res}. "+
@@ -334,7 +334,7 @@ var (
 		"{command}", "{at}", lostPrimary)
 	condFetchStalled = replicationConditions.add("fetch-stalled", Warning, "",
 		"{host} lacks {left} of log and fetches nothing{reason}",
-		"{host} gets no new data{hint}", "{command}", "{at}")
+		"{host} gets no new data{hint}", "{command}", "{at}", hiddenByCause)
 	condFetchRunning = replicationConditions.add("fetch-running", Info, "", "{host} fetches {left} of log{remaining}",
 		"this is normal. Watch that the backlog shrinks",
 		"marsadm view --watch {res}", "{host}")
@@ -342,11 +342,11 @@ var (
 		"replay is paused on {host}, with {left} of fetched log waiting",
 		"the disk of {host} falls behind, and all members keep logs for it. "+
 			"A failover to {host} has to replay them first",
-		"marsadm resume-replay {res}", "{host}")
+		"marsadm resume-replay {res}", "{host}", hiddenByCause)
 	condReplayStalled = replicationConditions.add("replay-stalled", Critical, "",
 		"{host} has {left} of log to replay and replays nothing",
 		"the disk of {host} falls behind. Look in the journal for an error of replay or of the disk",
-		"journalctl -u marsd -n 20", "{host}")
+		"journalctl -u marsd -n 20", "{host}", hiddenByCause)
 	condReplayRunning = replicationConditions.add("replay-running", Info, "", "{host} replays {left} of log{remaining}",
 		"this is normal. Watch that the disk keeps up with the fetched log",
 		"marsadm view --watch {res}", "{host}")

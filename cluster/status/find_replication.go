@@ -14,6 +14,7 @@ import (
 
 // replication reports what prevents a secondary from copying and replaying the logs of its primary.
 func (x *finder) replication() {
+	x.hasReplication = true
 	r, first := x.r, len(x.Findings)
 	x.sync()
 	x.fetch()

@@ -30,7 +30,7 @@ type Measured struct {
 // Silence is the time since the last contact with a node. A heartbeat that another node has stored is no contact.
 type Silence struct {
 	For     time.Duration
-	AtLeast bool // no contact since marsd was started
+	AtLeast bool // no contact since marsd was started, or since it has stood still
 	Relayed bool // a later heartbeat has arrived with a delay, so that node has outlived the contact
 	Calls   bool // it still contacts this node, so it runs
 }

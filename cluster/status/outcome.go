@@ -56,7 +56,8 @@ func (c *Context) OutcomeOf(resource, host, condition string, age time.Duration)
 		if isSplit {
 			witnesses = append(witnesses, Members(c.Tree, resource)...)
 		}
-		lasts = isSplit || (PassingLag.Has(condition) && c.stillLags(host))
+		isHidden := hiddenByCause.Has(condition) && c.hidesReplication(host)
+		lasts = isSplit || isHidden || (PassingLag.Has(condition) && c.stillLags(host))
 	}
 	for _, witness := range witnesses {
 		if cause := c.whyUnobserved(witness); cause != "" {
@@ -119,4 +120,13 @@ func (c *Context) stillLags(host string) bool {
 	}
 	limits := c.ResourceLimits()
 	return rest > 0 && max(limits.Lag.Rising(lag-c.batchDelay(host)), limits.Rest.Rising(float64(rest))) > Info
+}
+
+// hidesReplication reports whether status says nothing about the sync, fetch and replay on host, because it has found
+// something graver there.
+func (c *Context) hidesReplication(host string) bool {
+	view := c.about(c.Res, host)
+	x := newFinder(view, view.Report(host))
+	x.find()
+	return !x.hasReplication
 }

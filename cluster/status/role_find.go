@@ -111,6 +111,12 @@ func (x *roleFinder) lastPrimaryInUse() bool {
 
 // NotYetPrimary reports why the designated host is not primary yet. The old primary has to end first.
 func (x *roleFinder) NotYetPrimary() {
+	// A primary that a failover has replaced shows its old role until it returns. No handover waits for that.
+	if why := x.Message(message.KeyPrimary).Reason; why.Code == message.AwaitsContact {
+		x.Add(condPrimaryAwaitsContact, x.Source().Link(message.KeyPrimary), "members", why.Arg(message.Members))
+		x.Explained = true
+		return
+	}
 	for _, other := range x.Primaries {
 		if other == x.Host {
 			continue
@@ -120,11 +126,6 @@ func (x *roleFinder) NotYetPrimary() {
 			return
 		}
 		x.Add(condPrimaryRetires, schema.IsPrimary.Of(x.Res, other).Path, "other", other)
-		return
-	}
-	if why := x.Message(message.KeyPrimary).Reason; why.Code == message.AwaitsContact {
-		x.Add(condPrimaryAwaitsContact, x.Source().Link(message.KeyPrimary), "members", why.Arg(message.Members))
-		x.Explained = true
 		return
 	}
 	if findPartialPrimary(x.finder) {

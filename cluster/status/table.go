@@ -56,6 +56,7 @@ const (
 	tooFewMembers                        // too few members work
 	lastCopy                             // the primary cannot serve, and no other member has a healthy copy
 	withoutSuccessor                     // the primary is lost while no other member is consistent
+	hiddenByCause                        // left out while a graver finding explains the state of the replica
 	reportedByEachNode                   // each node finds the same fault
 
 	// InProgress is work that marsd completes by itself. Other conditions tell when it stalls.

@@ -249,7 +249,7 @@ func checkReportPage(t *testing.T, n *rig.Node) {
 		if name == "report-paper" {
 			b.call(nil, "Emulation.setEmulatedMedia", map[string]any{"media": "print"})
 		}
-		b.Shows("RPO missed", "at all other times: at most 12 h", "unknown 2 d", "forced, from hosta to hostb")
+		b.Shows("RPO missed", "at all other known times: at most 12 h", "unknown 2 d", "forced, from hosta to hostb")
 		b.WantAllVisible(width)
 		b.Picture(name)
 	}

@@ -143,8 +143,9 @@ func checkLoss(r symlinktree.Resource, f Failover, limit *time.Duration) error {
 		return refusal.WouldLoseData.New(hint, "the loss cannot be measured: this node cannot tell when %s last ran", f.Old)
 	}
 	return refusal.WouldLoseData.New(hint,
-		"the loss cannot be measured: the last contact with %s was %s ago, and this node was down or cut off in that time",
-		f.Old, f.Silence.Round(time.Second))
+		"it can lose all that %s has written since the last contact, %s ago, and the limit is %s: "+
+			"this node was down in that time, or may have been cut off",
+		f.Old, f.Silence.Round(time.Second), *limit)
 }
 
 // acceptHint tells how to get past a limit of the loss.

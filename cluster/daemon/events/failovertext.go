@@ -32,13 +32,17 @@ func failoverEvent(c *status.Context, record schema.FailoverRecord) eventlog.Eve
 	if most := estimate.AtMost(); most != loss.Unknown {
 		change.LossSeconds = seconds(most)
 	}
+	lost := estimateText(estimate, record.From)
+	if record.LostVolumes != "" {
+		lost = "All of the volume " + record.LostVolumes + " was lost, and the further loss is unknown"
+	}
 	format := "forced failover from %s to %s; %[1]s %[3]s. %s"
 	if record.Automatic {
 		format = "automatic failover from %s to %s, because %[1]s %[3]s. %s"
 	}
 	return eventlog.Event{
 		Kind: eventlog.Failover, Time: c.Real.Add(-c.Age(record.At)), Resources: []string{c.Res}, Host: c.Node,
-		Text:     fmt.Sprintf(format, record.From, c.Node, record.Cause, estimateText(estimate, record.From)),
+		Text:     fmt.Sprintf(format, record.From, c.Node, record.Cause, lost),
 		Failover: change,
 	}
 }

@@ -31,9 +31,12 @@ func (p promotion) outageUntil(c *status.Context, until symlinktree.Stamp, decid
 	age := max(decided, c.Silence(p.from))
 	isJustBack := !p.silentUntil.IsZero() && time.Since(p.silentUntil) <= decided+returnMargin
 	hasJustStarted := c.Age(schema.Alive.Of(p.from).Read(c.Tree).Stamp) <= decided+returnMargin
-	hasNoDevice := !schema.DeviceOn.Of(c.Resource(), p.from).Get(c.Tree)
+	device := schema.DeviceOn.Of(c.Resource(), p.from).Read(c.Tree)
+	hasNoDevice := !device.V
+	// A start after a crash resets that link, so it is younger than the silence only if a device has appeared again.
+	hasNotServedSince := hasNoDevice && device.State == schema.Present && p.isNearSilence(c.Age(device.Stamp))
 	switch {
-	case isJustBack && !p.silentFrom.IsZero():
+	case (isJustBack || hasNotServedSince) && !p.silentFrom.IsZero():
 		age = max(age, time.Since(p.silentFrom))
 	case isJustBack && hasJustStarted && hasNoDevice: // this node was down when the outage began
 		return loss.Unknown
@@ -42,6 +45,11 @@ func (p promotion) outageUntil(c *status.Context, until symlinktree.Stamp, decid
 		age = max(age, c.Age(disk.Since))
 	}
 	return max(0, age-c.Age(until))
+}
+
+// isNearSilence reports whether something of that age has happened during the last silence, or just before or after it.
+func (f outageFacts) isNearSilence(age time.Duration) bool {
+	return age >= time.Since(f.silentUntil)-status.FreshAge && age <= time.Since(f.silentFrom)+status.FreshAge
 }
 
 // detectionTime returns how long the failure of the old primary can have lasted before an automatic failover began.

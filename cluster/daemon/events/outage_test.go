@@ -35,3 +35,17 @@ func TestOutageOfPrimaryThatIsBack(t *testing.T) {
 		})
 	}
 }
+
+// The marsd of the old primary has run for a moment, a minute ago, and has served nothing. That has not ended the outage.
+func TestOutageOfPrimaryThatKeepsFailing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tree := memtree.Tree{"actual-a/time": "1000.000000000", "resource-r/actual-a/if-on": "0"}
+		view := &status.Context{Tree: tree, Node: "b", Res: "r", Now: 1000e9}
+		p := promotion{from: "a"}
+		p.silentFrom = time.Now().Add(-time.Hour)
+		p.silentUntil = time.Now().Add(-time.Minute)
+		if got := p.outageUntil(view, view.Now, time.Second); got != time.Hour {
+			t.Errorf("the outage is %v, want an hour", got)
+		}
+	})
+}

@@ -1,8 +1,11 @@
 package events
 
 import (
+	"slices"
 	"time"
 
+	"mars/cluster/model/history"
+	"mars/cluster/model/member"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/storage/eventlog"
@@ -105,9 +108,15 @@ func (x *returns) settle(s succession) (isSettled bool) {
 	if err != nil || record.From != x.cfg.Node || x.measured[key] {
 		return true
 	}
+	if record.LostVolumes != "" {
+		return true // the log is only a part of that loss
+	}
 	c := x.cfg.Status(s.res)
 	if c.Age(record.At) > x.cfg.Age {
 		return true // the event of the failover has expired
+	}
+	if mayHaveFollowed(c, s.successor, record, fork) {
+		return false
 	}
 	lost, ok := savedByRejoin(c, record)
 	if !ok && hasReplacedReplica(c, record) {
@@ -127,6 +136,24 @@ func (x *returns) settle(s succession) (isSettled bool) {
 	return true
 }
 
+// mayHaveFollowed reports whether a third member can have been primary between this node and the successor, which was away
+// and took this node for the last one. The writes of this node are then only a part of the loss.
+func mayHaveFollowed(c *status.Context, successor string, record schema.FailoverRecord, fork logfile.Position) bool {
+	if record.Automatic { // the voters know each primary
+		return false
+	}
+	h := history.Read(c.Tree, c.Resource())
+	return slices.ContainsFunc(status.Members(c.Tree, c.Res), func(third string) bool {
+		if third == c.Node || third == successor {
+			return false
+		}
+		at, _ := h.Stands(third)
+		hasLostWrites := at.Log.Host == third && at.Log.Seq > fork.Log.Seq && h.WrittenBeyond(third, successor) > 0
+		wasHeardSince := schema.Time.Of(third).Get(c.Tree) > record.At
+		return hasLostWrites || !wasHeardSince
+	})
+}
+
 // savedByRejoin returns the writes that an automatic rejoin has saved since a failover, before it discarded them.
 func savedByRejoin(c *status.Context, record schema.FailoverRecord) (lost lostWrites, ok bool) {
 	rejoin := schema.Rejoin.Of(c.Resource(), c.Node).Read(c.Tree)
@@ -137,5 +164,5 @@ func savedByRejoin(c *status.Context, record schema.FailoverRecord) (lost lostWr
 // hasReplacedReplica reports whether this node has left the resource or begun a resync since a failover.
 func hasReplacedReplica(c *status.Context, record schema.FailoverRecord) bool {
 	t, r := c.Tree, c.Resource()
-	return !schema.Disk.Of(r, c.Node).Exists(t) || schema.SyncStatus.Of(r, c.Node).Read(t).Stamp > record.At
+	return !schema.Disk.Of(r, c.Node).Exists(t) || member.Read(t, r, c.Node).SyncCursor().Stamp > record.At
 }

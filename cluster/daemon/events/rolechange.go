@@ -1,9 +1,11 @@
 package events
 
 import (
+	"strings"
 	"time"
 
 	"mars/cluster/command/rules"
+	"mars/cluster/model/diskstate"
 	"mars/cluster/model/failover"
 	"mars/cluster/model/history"
 	"mars/cluster/model/loss"
@@ -14,19 +16,26 @@ import (
 	"mars/symlinktree"
 )
 
-// formerPrimary returns the node that was primary before the writer of a log began it; "" if that was the writer itself.
 func formerPrimary(t symlinktree.Reader, r symlinktree.Resource, log logfile.Name, link lineage.Link) string {
 	previous := link.Prev.Log
+	if other := bypassedPrimary(t, r, log.Host, previous); other != "" {
+		return other
+	}
 	if previous.Host != log.Host {
 		return previous.Host
 	}
-	// After a split brain a node can take the primary role back, and continue its own branch.
+	return ""
+}
+
+// bypassedPrimary returns the last primary if it has writes that host lacks, which continues the log previous; else "".
+// That need not be the writer of previous: host can have lagged behind a handover, or take the role back after a split brain.
+func bypassedPrimary(t symlinktree.Reader, r symlinktree.Resource, host string, previous logfile.Name) string {
 	other := schema.PrevPrimary.Of(r).Read(t)
-	if other.V == log.Host || other.Stamp <= schema.Lineage.For(r, previous).Read(t).Stamp {
+	if other.V == host || other.Stamp <= schema.Lineage.For(r, previous).Read(t).Stamp {
 		return ""
 	}
 	h := history.Read(t, r)
-	if at, known := h.Stands(other.V); known && at.Log.Host == other.V && h.WrittenBeyond(other.V, log.Host) > 0 {
+	if at, known := h.Stands(other.V); known && at.Log.Host == other.V && h.WrittenBeyond(other.V, host) > 0 {
 		return other.V
 	}
 	return ""
@@ -68,12 +77,28 @@ func describePromotion(c *status.Context, p promotion) (record schema.FailoverRe
 	record.Announced = estimate.Announced
 	record.Unseen = estimate.Unseen
 	record.KeepsFlushed = lossless.V && lossless.Stamp > designated
+	record.LostVolumes = lostVolumes(t, r, p.from, c.Node)
 	record.Outage = p.outageUntil(c, record.At, c.Age(designated))
 	return record, true
 }
 
+// lostVolumes lists the volumes of the old primary without which its successor was promoted.
+func lostVolumes(t symlinktree.Reader, r symlinktree.Resource, old, successor string) string {
+	kept := diskstate.Layout(t, r, successor)
+	var names []string
+	for _, v := range diskstate.Layout(t, r, old).Volumes() {
+		if own, exists := kept.Find(v.Name); !exists || own.Start != v.Start {
+			names = append(names, v.Name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
 // estimateOf returns the loss that a record states.
 func estimateOf(record schema.FailoverRecord) loss.Estimate {
+	if record.LostVolumes != "" { // the age of their data is unknown
+		return loss.Estimate{Bytes: record.Bytes, Announced: loss.Unknown}
+	}
 	return loss.Estimate{Bytes: record.Bytes, Announced: record.Announced, Unseen: record.Unseen, KeepsFlushed: record.KeepsFlushed}
 }
 

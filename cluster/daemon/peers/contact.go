@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"sync"
 	"time"
 
 	"mars/cluster/model/elapsed"
@@ -86,8 +87,32 @@ func (s *Set) EndedSilence(name string) (from, until time.Time) {
 	return p.silentFrom, p.silentUntil
 }
 
-// Silences returns the peers with which this node has no fresh contact.
+// stallDetector notices that this marsd has stood still, as in a paused virtual machine. It has then missed as much as one
+// that was down.
+type stallDetector struct {
+	mu             sync.Mutex
+	asked, resumed time.Time
+}
+
+// shortestStall is longer than any delay on a machine that is only busy.
+const shortestStall = 2 * status.FreshAge
+
+// lastEnd returns when the last stall has ended; zero if there was none. A stall is a pause between two calls that exceeds
+// limit.
+func (d *stallDetector) lastEnd(limit time.Duration) time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	now := time.Now()
+	if !d.asked.IsZero() && now.Sub(d.asked) > limit {
+		d.resumed = now
+	}
+	d.asked = now
+	return d.resumed
+}
+
+// Silences returns the peers with which this node has no fresh contact. Each heartbeat of this node calls it.
 func (s *Set) Silences() map[string]status.Silence {
+	resumed := s.stalls.lastEnd(max(shortestStall, silentBeats*s.cfg.Heartbeat))
 	silent := make(map[string]status.Silence)
 	for _, p := range s.all() {
 		p.mu.Lock()
@@ -96,7 +121,7 @@ func (s *Set) Silences() map[string]status.Silence {
 		if p.lastNews.IsZero() {
 			silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
 		} else if age := time.Since(p.lastNews); age > status.FreshAge {
-			silent[p.name] = status.Silence{For: age, Relayed: p.unproven.count > 0, Calls: calls}
+			silent[p.name] = status.Silence{For: age, AtLeast: p.lastNews.Before(resumed), Relayed: p.unproven.count > 0, Calls: calls}
 		}
 		p.mu.Unlock()
 	}

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,6 +34,25 @@ func TestStoredHeartbeatIsNoContact(t *testing.T) {
 			}
 			if proves != c.want {
 				t.Errorf("%s: contact is %v, want %v", name, proves, c.want)
+			}
+		})
+	}
+}
+
+// A marsd that has stood still does not know what its peers did meanwhile. One that has watched a silence does.
+func TestStallIsAnAbsence(t *testing.T) {
+	for pause, want := range map[time.Duration]bool{time.Second: false, 8 * time.Second: false, 15 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			set := New(Config{Log: slog.New(slog.DiscardHandler), Heartbeat: time.Second})
+			primary := &peer{name: "a"}
+			primary.lastNews = time.Now()
+			set.known[primary.name] = primary
+			for range 10 {
+				set.Silences()
+				time.Sleep(pause)
+			}
+			if got := set.Silences()[primary.name]; got.AtLeast != want {
+				t.Errorf("with pauses of %v: %+v", pause, got)
 			}
 		})
 	}

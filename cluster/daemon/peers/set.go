@@ -67,6 +67,7 @@ type Set struct {
 	followers        followers
 	instances        instancesByNode
 	unwritten        unwritten
+	stalls           stallDetector
 
 	mu           sync.Mutex // also guards the sessions of the peers
 	known        map[string]*peer

@@ -154,6 +154,8 @@ func lossCell(r ops.NodeRow) cell {
 		return cell{size(r.Lost) + ", " + span(max(0.1, r.LostTime.Seconds())), yellow}
 	case r.Lost > 0:
 		return cell{size(r.Lost), yellow}
+	case r.Estimate().Charged() != 0: // the target was away, so it does not know of the last writes
+		return cell{"unknown", red}
 	}
 	return cell{"none", ""}
 }

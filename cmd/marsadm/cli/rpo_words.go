@@ -305,7 +305,7 @@ func (r RPOFigures) riskLines() []rpoLine {
 		return []rpoLine{{Text: "worst: " + worst}, percentile}
 	}
 	noCopy := "worst: all data for " + wording.SpanRoundedUp(r.NoCopy) + ", without a usable copy, as in a resync or a split brain"
-	return []rpoLine{{Text: noCopy, Bad: true}, {Text: "at all other times: at most " + worst}, percentile}
+	return []rpoLine{{Text: noCopy, Bad: true}, {Text: "at all other known times: at most " + worst}, percentile}
 }
 
 func (r RPOFigures) standbySentence() string {

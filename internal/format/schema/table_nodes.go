@@ -63,6 +63,7 @@ type FailoverRecord struct {
 	Announced    time.Duration `json:"announced,omitempty"`
 	Unseen       time.Duration `json:"unseen,omitempty"`
 	KeepsFlushed bool          `json:"keeps_flushed,omitempty"`
+	LostVolumes  string        `json:"lost_volumes,omitempty"` // their names, as a list for people
 
 	Outage time.Duration `json:"outage"` // how long the resource had been down at At
 }

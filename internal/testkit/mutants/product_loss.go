@@ -22,6 +22,8 @@ var lossMutants = []Mutant{
 	{Name: "measurement-is-ignored", In: "events.returns.settle", New: "return true"},
 	// A marsd does not make the events that its killed predecessor had in memory.
 	{Name: "kill-forgets-failover", In: "events.promotions.resume", New: "return"},
+	// The writer of the log that the successor continues counts as the old primary.
+	{Name: "last-writer-is-old-primary", In: "events.bypassedPrimary", New: `return ""`},
 	// The outage of a failed log begins with the decision for the failover.
 	{Name: "detection-is-no-outage", In: "events.promotion.detectionTime", New: "return 0"},
 }
