@@ -40,7 +40,7 @@ func TestOutageOfPrimaryThatIsBack(t *testing.T) {
 func TestOutageOfPrimaryThatKeepsFailing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tree := memtree.Tree{"actual-a/time": "1000.000000000", "resource-r/actual-a/if-on": "0"}
-		view := &status.Context{Tree: tree, Node: "b", Res: "r", Now: 1000e9}
+		view := &status.Context{Tree: tree, Node: "b", Res: "r", Now: 1060e9}
 		p := promotion{from: "a"}
 		p.silentFrom = time.Now().Add(-time.Hour)
 		p.silentUntil = time.Now().Add(-time.Minute)

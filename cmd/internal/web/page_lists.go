@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/status"
 	"mars/internal/format/conf"
+	"mars/internal/format/input"
 	"mars/internal/format/wording"
 )
 
@@ -132,9 +133,9 @@ func snapshotTable(sum *status.Summary) *table {
 // snapshotAccess tells how a snapshot is read, and how the resource is rolled back to it.
 func snapshotAccess(s status.SnapshotReport) cell {
 	if s.State == "ended" {
-		return plain("marsadm snapshot-delete " + s.Resource + " " + s.Name)
+		return plain("marsadm snapshot-delete " + s.Resource + " " + input.ShellWord(s.Name))
 	}
-	return cell{Text: cmp.Or(s.Device, s.URI), Note: "to roll back, on the primary: marsadm rewind " + s.Resource + " --to " + s.Name}
+	return cell{Text: cmp.Or(s.Device, s.URI), Note: "to roll back, on the primary: marsadm rewind " + s.Resource + " --to " + input.ShellWord(s.Name)}
 }
 
 func drillTable(sum *status.Summary) *table {
