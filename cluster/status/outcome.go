@@ -48,6 +48,9 @@ func (c *Context) OutcomeOf(resource, host, condition string, age time.Duration)
 		}
 		return Outcome{Kind: OutcomeSolved}
 	}
+	if resource != "" && slices.ContainsFunc(Members(c.Tree, resource), c.measured().awaitsFirstContact) {
+		return Outcome{Kind: OutcomeLasts} // marsd has just started, and does not judge that member yet
+	}
 	witnesses := []string{host}
 	lasts := false
 	if resource != "" {

@@ -55,6 +55,16 @@ func TestOutcome(t *testing.T) {
 	}
 }
 
+// A restart of marsd does not bring a missing copy back.
+func TestRestartSolvesNothing(t *testing.T) {
+	c := splitCluster("a", "a", []string{"a 1a100", "b 1a100 dead"})
+	justStarted := map[string]Silence{"b": {For: time.Second, AtLeast: true}}
+	c.Daemon = &Daemon{Locked: true, Measured: &Measured{Age: time.Second, Silent: justStarted}}
+	if got := c.OutcomeOf("r", "a", "copies-missing", time.Minute); got.Kind != OutcomeLasts {
+		t.Errorf("the outcome is %+v", got)
+	}
+}
+
 // The kernel accepts connections for a frozen marsd, so a handshake that times out does not show that it runs.
 func TestFrozenNodeDoesNotRun(t *testing.T) {
 	for member, runs := range map[string]bool{"a 1a100": true, "a 1a100 dead": false} {

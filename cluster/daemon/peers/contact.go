@@ -121,7 +121,9 @@ func (s *Set) Silences() map[string]status.Silence {
 		if p.lastNews.IsZero() {
 			silent[p.name] = status.Silence{For: time.Since(p.since), AtLeast: true, Calls: calls}
 		} else if age := time.Since(p.lastNews); age > status.FreshAge {
-			silent[p.name] = status.Silence{For: age, AtLeast: p.lastNews.Before(resumed), Relayed: p.unproven.count > 0, Calls: calls}
+			// The heartbeats that arrive right after a stall have waited in the socket.
+			hasMissed := p.lastNews.Before(resumed.Add(status.FreshAge))
+			silent[p.name] = status.Silence{For: age, AtLeast: hasMissed, Relayed: p.unproven.count > 0, Calls: calls}
 		}
 		p.mu.Unlock()
 	}

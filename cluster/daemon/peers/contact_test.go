@@ -57,3 +57,26 @@ func TestStallIsAnAbsence(t *testing.T) {
 		})
 	}
 }
+
+// A heartbeat that has waited in the socket during a stall does not show that its sender has outlived the stall.
+func TestBufferedHeartbeatEndsNoAbsence(t *testing.T) {
+	for heardFor, want := range map[int]bool{1: true, 8: false} {
+		synctest.Test(t, func(t *testing.T) {
+			set := New(Config{Log: slog.New(slog.DiscardHandler), Heartbeat: time.Second})
+			primary := &peer{name: "a"}
+			set.known[primary.name] = primary
+			set.Silences()
+			time.Sleep(time.Minute)
+			for second := range 20 {
+				if second < heardFor {
+					primary.lastNews = time.Now()
+				}
+				set.Silences()
+				time.Sleep(time.Second)
+			}
+			if got := set.Silences()[primary.name]; got.AtLeast != want {
+				t.Errorf("with heartbeats for %d s: %+v", heardFor, got)
+			}
+		})
+	}
+}
