@@ -2,8 +2,6 @@ package symlinktree
 
 import (
 	"fmt"
-
-	"mars/internal/sys/vfs"
 )
 
 // outcome is the result of comparing the disk with memory.
@@ -100,7 +98,7 @@ func (t *Tree) accept(known, e Entry) (out outcome) {
 	if !t.passive {
 		t.restore.recordEdit(known, e, e.Stamp)
 	}
-	if t.edited.Load() != nil && vfs.HasKernelTime(t.disk.fs, t.disk.abs(e.Path)) {
+	if t.isSetByHand(e.Path) {
 		t.reportEdit(e)
 	}
 	t.publish(change{Entry: e})
@@ -126,6 +124,7 @@ func isTransient(path string) bool {
 // restamp gives a new stamp to a link that was edited without one: its stamp is older than the known one, equal to it,
 // or in the far future.
 func (t *Tree) restamp(path string, d diskEntry, known Entry) (done bool, out outcome, err error) {
+	isSetByHand := t.isSetByHand(path) // a command that writes a link at the same time as marsd can have the older stamp, too
 	_, v, err := t.store(path, func(now diskEntry) (writeDecision, error) {
 		return writeDecision{write: now == d, value: d.value, stamp: t.clock.stampAfter(d, known)}, nil
 	})
@@ -135,7 +134,9 @@ func (t *Tree) restamp(path string, d diskEntry, known Entry) (done bool, out ou
 	e := Entry{Path: path, Value: v.value, Stamp: v.stamp}
 	t.log.Info("link edited by hand, with a new stamp", keyPath, path, keyValue, e.Value, keyStamp, e.Stamp.String())
 	t.restore.recordEdit(known, e, d.stamp)
-	t.reportEdit(e)
+	if isSetByHand {
+		t.reportEdit(e)
+	}
 	t.publish(change{Entry: e})
 	out.changed = append(out.changed, e)
 	return true, out, nil
