@@ -126,10 +126,10 @@ func failOverUnderClient(c *rig.Cluster, prepare func()) string {
 	b.Adm("wait-cluster")
 
 	a.Kill()
-	b.ServeAt(a)
-	b.AlwaysConsent() // it has restarted, and can have a paused fetch
+	b.AlwaysConsent() // it can have a paused fetch
 	b.Adm("failover", "r0")
 	b.Adm("set-sync-mode", "r0", "async")
+	b.TakeAddressOf(a)
 	return clientResult(b, vm, "read -P 1 0 4k", "write -f -P 2 0 4k")
 }
 

@@ -179,11 +179,11 @@ func TestFlushedClientAfterFailover(t *testing.T) {
 				a.WaitFor("lets the write wait", func() bool { return a.Res("actual-hosta/sync-waiting") == "1" })
 			}
 			a.Kill()
-			b.ServeAt(a)
 			if _, errs, code := b.Try("failover", "r0"); code != 0 || strings.Contains(errs, "admit-clients") {
 				t.Fatalf("failover: exit code %d, %s", code, errs)
 			}
 			b.Adm("set-sync-mode", "r0", "async")
+			b.TakeAddressOf(a)
 			vm.Works(b, "read -P 2 0 4k")
 		})
 	}

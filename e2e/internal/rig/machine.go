@@ -76,6 +76,14 @@ func (n *Node) ServeAt(owner *Node) string {
 	return "file.server.type=inet,file.server.host=" + owner.Addr + ",file.server.port=10809,file.export=r0,file.reconnect-delay="
 }
 
+// TakeAddressOf moves the NBD port of a dead primary to its successor, which needs a restart on one machine. Call it after
+// the failover, because a successor that was down cannot prove that it has all flushed writes.
+func (n *Node) TakeAddressOf(dead *Node) {
+	n.ServeAt(dead)
+	n.AlwaysConsent()
+	n.Adm("primary", "r0") // ends the wait for the dead node
+}
+
 // WithDevices starts a node that creates its block devices in a directory of its own.
 func WithDevices(t *testing.T) *Node {
 	NeedBlockLayer(t)
