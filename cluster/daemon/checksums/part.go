@@ -105,7 +105,7 @@ func (p *Part) collect() {
 		return
 	}
 	p.job = nil
-	p.left = p.eng.Size() - p.eng.Checksums().Covered
+	p.left = p.missing()
 	var pause time.Duration
 	switch {
 	case j.action == dropForSpace:
@@ -137,8 +137,11 @@ func (p *Part) run(wanted action) {
 	}
 }
 
+// missing returns the bytes of the disk that have no checksums.
+func (p *Part) missing() int64 { return p.eng.Size() - p.eng.Checksums().Covered }
+
 func (p *Part) isPassDue() bool {
-	hasNewGap := p.eng.Size()-p.eng.Checksums().Covered > p.left
+	hasNewGap := p.missing() > p.left
 	return hasNewGap || !time.Now().Before(p.next)
 }
 

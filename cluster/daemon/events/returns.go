@@ -147,8 +147,8 @@ func mayHaveFollowed(c *status.Context, successor string, record schema.Failover
 		if third == c.Node || third == successor {
 			return false
 		}
-		at, _ := h.Stands(third)
-		hasLostWrites := at.Log.Host == third && at.Log.Seq > fork.Log.Seq && h.WrittenBeyond(third, successor) > 0
+		log, isLost := lostOwnLog(h, third, successor)
+		hasLostWrites := isLost && log.Seq > fork.Log.Seq
 		wasHeardSince := schema.Time.Of(third).Get(c.Tree) > record.At
 		return hasLostWrites || !wasHeardSince
 	})

@@ -34,11 +34,17 @@ func bypassedPrimary(t symlinktree.Reader, r symlinktree.Resource, host string, 
 	if other.V == host || other.Stamp <= schema.Lineage.For(r, previous).Read(t).Stamp {
 		return ""
 	}
-	h := history.Read(t, r)
-	if at, known := h.Stands(other.V); known && at.Log.Host == other.V && h.WrittenBeyond(other.V, host) > 0 {
+	if _, isLost := lostOwnLog(history.Read(t, r), other.V, host); isLost {
 		return other.V
 	}
 	return ""
+}
+
+// lostOwnLog returns the log in which a member stands. isLost tells that the member has written it, and has writes that
+// the successor lacks.
+func lostOwnLog(h *history.History, member, successor string) (log logfile.Name, isLost bool) {
+	at, known := h.Stands(member)
+	return at.Log, known && at.Log.Host == member && h.WrittenBeyond(member, successor) > 0
 }
 
 // promotion is the begin of the first log of a new primary.
