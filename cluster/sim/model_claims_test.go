@@ -219,7 +219,7 @@ func (m *model) checkFigures(f *trueFailover, source string, stated eventlog.Rol
 		m.w.violation("loss", "%s states a loss of at most %v, and flushed writes of %v are lost", name, most, span)
 	}
 	rto := durationOf(stated.RTO)
-	isCounted := !f.logFails || stated.Automatic // nobody tells a forced failover when the log has failed
+	isCounted := !f.logFails || stated.Automatic // after a forced failover, the successor does not know when the log failed
 	if rto >= 0 && isCounted && rto < f.outage-outageSlack {
 		m.w.violation("outage", "%s states an RTO of %v, and the outage has lasted for %v", name, rto, f.outage)
 	}

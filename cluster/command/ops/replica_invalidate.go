@@ -162,7 +162,7 @@ func invalidate(ctx context.Context, s *control.Session, asked scope, u Unattend
 		if again {
 			continue
 		}
-		if u.Close == nil { // nobody waits for an invalidation by marsd
+		if u.Close == nil { // marsd does not wait for the devices after its own invalidation
 			awaitExportsAgain(ctx, s, exported)
 		}
 		return nil

@@ -10,7 +10,7 @@ import (
 	"mars/logfile"
 )
 
-// c has failed over from a, as far as it knows. While b is silent, nobody knows whether b was primary between them.
+// c has failed over from a, as far as it knows. While b is silent, a cannot tell whether b was primary between them.
 func TestMeasurementWaitsForThirdMember(t *testing.T) {
 	for lastHeartbeat, want := range map[string]bool{"900.000000000": true, "1000.000000000": false} {
 		tree := memtree.Tree{

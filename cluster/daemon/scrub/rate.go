@@ -40,8 +40,7 @@ func (s *Shared) Pace(eng *device.Engine, read func(device.Pacer) error) error {
 	return read(limit.wait)
 }
 
-// Work that nobody has asked for reads with one of yieldFactor parts of its share, until the resource has had no I/O for
-// quietPeriod.
+// A background reader divides its share of the rate by yieldFactor, until the resource has had no I/O for quietPeriod.
 const (
 	yieldFactor = 4
 	quietPeriod = time.Second

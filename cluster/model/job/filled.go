@@ -10,8 +10,7 @@ import (
 )
 
 // Filled is the result of the job Fill, which copies a snapshot or a restored backup into a new resource. In JSON it is
-// a text: the bad blocks as OFFSET+LENGTH, and then the position. A marsadm of an older release does not expect all
-// of that, and so leaves such a clone incomplete.
+// a text: the bad blocks as OFFSET+LENGTH, and then the position.
 type Filled struct {
 	End       logrecord.Position // the log position after the last copied write
 	BadBlocks extent.Ranges      // of the clone; no member could read them in the source

@@ -92,7 +92,7 @@ func TestSuccessorWithoutACopyMisses(t *testing.T) {
 	wantTimes(t, f, 0, time.Hour, 20*time.Second)
 }
 
-// A period of the past has nothing of the time after it.
+// The report of an earlier period has no figures from the time after its end.
 func TestPeriodThatHasEnded(t *testing.T) {
 	w := newWorld(t)
 	n := w.boot("a")

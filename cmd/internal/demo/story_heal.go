@@ -57,7 +57,7 @@ func (s *scenario) awaitChecksums(ctx context.Context, n *node) error {
 	})
 }
 
-// flipBit inverts one bit on the disk, behind the back of marsd.
+// flipBit inverts one bit directly on the disk, without a write through marsd.
 func (n *node) flipBit(off int64) error {
 	f, err := os.OpenFile(n.disk(), os.O_RDWR|os.O_SYNC, 0)
 	if err != nil {

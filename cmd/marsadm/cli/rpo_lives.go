@@ -54,7 +54,7 @@ func resourceLives(src rpoSource) (all []resourceLife) {
 const recordedWithin = time.Hour
 
 // recentCreation returns when the resource of the context was created, if its records may not tell that yet; else zero.
-// marsd also writes the ID when it restores that link. So a name with records needs a deletion to begin anew.
+// marsd also writes the ID when it restores that link. So a resource with records counts as new only after a deletion.
 func recentCreation(c *status.Context, now time.Time, hasRecords bool) time.Time {
 	id := schema.ResourceID.Of(c.Resource()).Read(c.Tree)
 	canBeNew := !hasRecords || schema.Deleted.Of(c.Resource()).Exists(c.Tree)
