@@ -1,9 +1,9 @@
 package disk
 
 import (
-	"errors"
-
 	"golang.org/x/sys/unix"
+
+	"mars/internal/sys/vfs"
 )
 
 // A read from the page cache needs no watchdog, which would cost more than the read itself. But RWF_NOWAIT is not enough
@@ -19,7 +19,7 @@ func (d *backing) prepareCachedReads() {
 	if flags, err := unix.FcntlInt(uintptr(d.fd), unix.F_GETFL, 0); err == nil {
 		_, _ = unix.FcntlInt(uintptr(d.fd), unix.F_SETFL, flags|unix.O_NOATIME)
 	}
-	if _, err := readNoWait(d.fd, make([]byte, 1), d.Size()); err != nil {
+	if _, err := vfs.ReadNoWait(d.fd, make([]byte, 1), d.Size()); err != nil {
 		return
 	}
 	d.residency.open(d.fd, d.Size())
@@ -50,20 +50,10 @@ func (d *backing) readCached(p []byte, off int64) (done bool) {
 		return false
 	}
 	if d.residency.hasAll(off, end) {
-		if n, _ := readNoWait(d.fd, p, off); n == len(p) {
+		if n, _ := vfs.ReadNoWait(d.fd, p, off); n == len(p) {
 			return true
 		}
 	}
 	d.readAheads.noteMiss(off, end, &d.residency)
 	return false
-}
-
-// readNoWait reads with RWF_NOWAIT.
-func readNoWait(fd int, p []byte, off int64) (int, error) {
-	for {
-		n, err := unix.Preadv2(fd, [][]byte{p}, off, unix.RWF_NOWAIT)
-		if !errors.Is(err, unix.EINTR) {
-			return n, err
-		}
-	}
 }

@@ -27,7 +27,7 @@ func (t *Table) Lookup(sums []Sum, off int64) {
 	}
 }
 
-// TryLookup is Lookup for a caller that must not block. It returns false if a page would have to be read.
+// TryLookup is Lookup for a caller that must not block. It returns false if it would have to wait for a disk.
 func (t *Table) TryLookup(sums []Sum, off int64) bool {
 	f := t.files.Load()
 	if f == nil {
@@ -43,7 +43,7 @@ func (t *Table) TryLookup(sums []Sum, off int64) bool {
 	return true
 }
 
-// Cached reports whether the checksums of a range are in memory. It does not block.
+// Cached reports whether the checksums of a range are in memory, which includes the page cache. It does not block.
 func (t *Table) Cached(r extent.Range) bool {
 	f := t.files.Load()
 	for s := range spansOf(r) {

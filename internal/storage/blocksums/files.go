@@ -102,25 +102,6 @@ func (f *files) load(number int64) *page {
 	return p
 }
 
-// tryLookup copies the sums of a span to dst, unless that needs a read.
-func (f *files) tryLookup(dst []Sum, s span) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	p := f.inMemory(s.page)
-	if p == nil {
-		return false
-	}
-	copy(dst, p.sums[s.first:s.end])
-	return true
-}
-
-// lookup copies the sums of a span to dst.
-func (f *files) lookup(dst []Sum, s span) {
-	if !f.tryLookup(dst, s) {
-		f.withPage(s.page, func(p *page) { copy(dst, p.sums[s.first:s.end]) })
-	}
-}
-
 // store replaces the sums of a span.
 func (f *files) store(s span, sums []Sum) error {
 	var tooManyDirty bool

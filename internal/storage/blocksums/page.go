@@ -76,11 +76,16 @@ func decodePage(buf []byte, s seal, number int64) *page {
 			continue
 		}
 		for j := range sums {
-			sums[j] = Sum(binary.LittleEndian.Uint32(sector[j*sumSize:]))
+			sums[j] = decodeSum(sector, j)
 		}
 		p.set(i*sectorSums, sums[:])
 	}
 	return p
+}
+
+// decodeSum returns the Sum at an index of encoded sectors.
+func decodeSum(sectors []byte, index int) Sum {
+	return Sum(binary.LittleEndian.Uint32(sectors[index/sectorSums*sectorSize+index%sectorSums*sumSize:]))
 }
 
 // span is a series of blocks in one page.
@@ -90,6 +95,9 @@ type span struct {
 }
 
 func (s span) len() int { return s.end - s.first }
+
+// sectors returns the indexes in the page of the sectors that have the sums.
+func (s span) sectors() (first, end int) { return s.first / sectorSums, (s.end-1)/sectorSums + 1 }
 
 // spansOf yields the blocks that a range of the disk touches.
 func spansOf(r extent.Range) iter.Seq[span] {

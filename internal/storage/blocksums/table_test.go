@@ -398,6 +398,8 @@ func TestCodeMutants(t *testing.T) {
 			In: "blocksums.seal.crcOf", Old: "uint32(s)+uint32(number)", New: "uint32(number)"},
 		{Name: "an unreadable page counts as stored", Run: "^TestForgetAfterReadError$",
 			In: "blocksums.files.store", Old: "!p.damaged && ", New: ""},
+		{Name: "a sector in the page cache is not checked", Run: "^TestLookupInPageCacheRefusesDamage$",
+			In: "blocksums.files.copyFromPageCache", Old: "i < end", New: "i < first"},
 		{Name: "a failed write is ignored", Run: "^TestFailedWrite$",
 			In: "blocksums.Table.change", Old: "t.drop(err)", New: "nil"},
 	}})

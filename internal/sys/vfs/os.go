@@ -66,6 +66,27 @@ func (o *osFile) Truncate(size int64) error                { return o.f.Truncate
 func (o *osFile) Close() error                             { return o.f.Close() }
 func (o *osFile) Fd() uintptr                              { return o.f.Fd() }
 
+// TryReadAt implements CachedReader.
+func (o *osFile) TryReadAt(p []byte, off int64) bool {
+	raw, err := o.f.SyscallConn()
+	if err != nil {
+		return false
+	}
+	var n int
+	_ = raw.Control(func(fd uintptr) { n, _ = ReadNoWait(int(fd), p, off) }) // after any error, n is too small
+	return n == len(p)
+}
+
+// ReadNoWait reads with RWF_NOWAIT.
+func ReadNoWait(fd int, p []byte, off int64) (int, error) {
+	for {
+		n, err := unix.Preadv2(fd, [][]byte{p}, off, unix.RWF_NOWAIT)
+		if !errors.Is(err, unix.EINTR) {
+			return n, err
+		}
+	}
+}
+
 // iovMax is the maximum of buffers in one system call (UIO_MAXIOV).
 const iovMax = 1024
 

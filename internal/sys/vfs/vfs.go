@@ -49,6 +49,12 @@ type File interface {
 // it.
 type Fd interface{ Fd() uintptr }
 
+// CachedReader is implemented by files that can be read from the page cache.
+type CachedReader interface {
+	// TryReadAt fills p if all of it is in the page cache. Otherwise it returns false, and can begin to load it.
+	TryReadAt(p []byte, off int64) bool
+}
+
 // Allocator is implemented by files for which space can be reserved.
 type Allocator interface {
 	// Allocate reserves space for [off, off+n) without changing the size of the file. Truncate frees what is after
