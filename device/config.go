@@ -103,7 +103,7 @@ type EngineConfig struct {
 	Transfers   *window.Budget           // limits the memory of resyncs, together with other transfers; nil: each has its own limit
 	Replicas    blockquery.ReplicaSource // answer the reads that the disk or a log cannot; nil: these fail
 	Now         func() time.Time         // wall clock, for the stamps of records
-	Log         *slog.Logger
+	Log         *slog.Logger             // names the resource in each line
 
 	// RecordAge returns how long ago the record at a position was written, for SetReplayDelay. It must not block. nil: the
 	// difference between Now and its stamp.

@@ -95,7 +95,7 @@ func openEngine(ctx context.Context, cfg EngineConfig, from logfile.Position, di
 	cfg.Disk.LimitCache(cfg.PageCache)
 	// The engine keeps the values of ctx, but ends with Close only.
 	e.ctx, e.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	cfg.Disk.TrackChecksums(cfg.Checksums, cfg.Empty, cfg.Size, from, dirtyEnd, cfg.Log.With("resource", cfg.Resource))
+	cfg.Disk.TrackChecksums(cfg.Checksums, cfg.Empty, cfg.Size, from, dirtyEnd, cfg.Log)
 	beforeOverwrite, err := e.attachSnapshots(
 		snapshot.Zone{Log: from.Log, Min: from.Offset, End: max(from.Offset, dirtyEnd)}, beforeOverwrite)
 	if err != nil {

@@ -26,7 +26,7 @@ func (e *Engine) assemble(from logfile.Position, dirtyEnd int64, beforeOverwrite
 	repairedLogs := logs
 	repairedLogs.Spare = e.readRepairer.intactRecord
 	e.idx = extent.NewIndex(from, cfg.indexLimits())
-	e.rep = report.New(cfg.Resource, cfg.Log.With("resource", cfg.Resource), cfg.Events, e.ctx.Done())
+	e.rep = report.New(cfg.Resource, cfg.Log, cfg.Events, e.ctx.Done())
 	e.gracePeriod = report.NewGracePeriod(e.ctx)
 	e.ownReader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: cfg.Disk.ForClients()}
 	e.reader = logio.Reader{Index: e.idx, Logs: repairedLogs, Base: repairedDisk{e.ownReader.Base, &e.readRepairer}}

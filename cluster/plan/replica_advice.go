@@ -26,8 +26,8 @@ func (d *decision) sayOtherDisk() {
 				d.Res, strings.Join(list, " or "), d.Res, node, do)
 		}
 	}
-	d.Say(ReasonOtherDisk, "%s does not have what %s has written to the disk of %s: %d of %d sampled places differ, "+
-		"so it is not used. Give %s its own disk back, in its present state; %s",
+	d.Say(ReasonOtherDisk, "%s does not have what %s has written to the disk of %s: %d of %d sampled places differ. "+
+		"It was exchanged, or changed by another program, so it is not used. Give %s its own disk back, in its present state; %s",
 		d.Self.Disk, node, d.Res, o.Differ, o.Places, node, do)
 }
 

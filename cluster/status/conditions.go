@@ -144,18 +144,18 @@ var (
 			"If the disk works again: marsadm clear-disk-error {res}",
 		"dmesg | tail", "{host}", lastCopy)
 	CondDiskExchanged = replicationConditions.add("disk-exchanged", Critical, "disk",
-		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
+		"the disk {disk} was exchanged, or changed by another program: {differ} of {places} sampled places differ",
 		"marsd does not use the disk. Give {host} its own disk back, or overwrite this one with the action",
 		"marsadm invalidate {res}", "{host}", RepairedByInvalidate)
 	condDiskExchangedPrimary = replicationConditions.add("disk-exchanged-primary", Critical, "disk",
-		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
+		"the disk {disk} was exchanged, or changed by another program: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. "+
 			"Or promote {replica} with the action, and then resync, on {host}: marsadm invalidate {res}",
 		"marsadm primary {res}", "{replica}")
 	condDiskExchangedLast = replicationConditions.add("disk-exchanged-last", Critical, "disk",
-		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
+		"the disk {disk} was exchanged, or changed by another program: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. "+
-			"The action continues with this disk instead, and loses the data that differ",
+			"The action accepts this disk as it is instead, and loses what MARS has written where it differs",
 		"marsadm primary --force {res}", "{host}", lastCopy)
 	CondDiskEdited = replicationConditions.add("disk-edited", Critical, "disk",
 		"the disk {disk} of {host} was changed while it was closed, and a scrub has found it different",

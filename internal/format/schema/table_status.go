@@ -14,7 +14,7 @@ var (
 	Fetched = ofMember("resource-R/actual-H/fetched", position, marsd, Ours,
 		"the end of the logs that H has without a gap after the one that it replays")
 	Lagging = ofMember("resource-R/actual-H/lagging", jsonType[LaggingMembers]("JSON object"), marsd, Ours,
-		"since when the members that are more than two seconds behind the primary H lack writes, for nodes without the logs; since version 0.8")
+		"for each member that is more than two seconds behind the primary H: the time of the oldest write that it lacks; since version 0.8")
 	ReplayCode   = ofMember("resource-R/actual-H/replay-code", replayCode, marsd, 0, "0 running, 1 finished, 2 incomplete, < 0 -errno")
 	ReplayPaused = ofMember("resource-R/actual-H/replay-paused", stampOrZero, marsd, Ours,
 		"the stamp of the link `allow-replay` that has stopped replay; the disk of H equals one log position and stays there")
