@@ -163,7 +163,10 @@ func TestSampler(t *testing.T) {
 	killed := time.Now()
 	sb.Enter("killed")
 	checkPrefix(t, b, disks[b])
-	testutil.WaitFor(t, rig.WaitLimit, "b is reported as unresponsive", func() bool { _, x := ends(sb.Of("killed")); return x != nil && x.Values["replstate"] == "UnResponsive" })
+	testutil.WaitFor(t, rig.WaitLimit, "marsd on b is reported as ended", func() bool {
+		_, x := ends(sb.Of("killed"))
+		return x != nil && x.Values["replstate"] == "ModuleNotLoaded"
+	})
 	sb.Await(20)
 	pos, err := value.ParseReplay(b.Res("replay-" + b.Name))
 	if err != nil {

@@ -11,7 +11,9 @@ package checksums
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"syscall"
 	"time"
 
 	"mars/cluster/daemon/replica"
@@ -154,7 +156,9 @@ func (p *Part) start(a action) {
 		defer p.r.Wake()
 		defer close(j.done)
 		defer cancel()
-		if err := p.execute(ctx, a, eng); err != nil && ctx.Err() == nil && eng == p.r.Engine() {
+		err := p.execute(ctx, a, eng)
+		wasStopped := ctx.Err() != nil || errors.Is(err, syscall.ESHUTDOWN) || eng != p.r.Engine()
+		if err != nil && !wasStopped {
 			p.r.Log.Warn("cannot update the checksums of the disk; marsd tries again later", logkey.Err, err)
 		}
 	})
