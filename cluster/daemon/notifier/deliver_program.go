@@ -21,7 +21,7 @@ const outputDelay = time.Second
 // maxOutput is how many bytes of the output are kept.
 const maxOutput = 400
 
-// run executes a program with a standard input. A timeout kills its whole process group. After a normal end its
+// run executes a program with a standard input. A timeout kills it with all its descendants. After a normal end its
 // children stay, because a sendmail can deliver in the background.
 func run(ctx context.Context, line, env []string, stdin []byte) (output string, err error) {
 	name := filepath.Base(line[0])

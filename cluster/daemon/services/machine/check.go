@@ -147,7 +147,7 @@ func (c *checker) obstacle(name string, serviceRuns bool) string {
 	return ""
 }
 
-// runCheck runs a program in a process group of its own, and leaves no process of that group behind.
+// runCheck runs a program, and leaves none of its processes behind.
 func runCheck(ctx context.Context, program string, env []string) error {
 	output := &linux.Tail{Limit: maxOutput}
 	state, err := linux.Program{Line: []string{program}, Env: env, Output: output, OutputDelay: outputDelay}.Run(ctx)

@@ -90,11 +90,12 @@ func TestEnvironmentOfHealthCheck(t *testing.T) {
 
 func TestHealthCheckLeavesNoProcess(t *testing.T) {
 	testutil.Program(t, "sleep")
+	testutil.Program(t, "setsid") // as su does, it leaves the process group
 	for end, want := range map[string]string{"exit 0": "<nil>", "wait": "has not answered within 2s"} {
 		b := newBench(t)
 		m := b.withCheck()
 		b.target.Wish.Check.Timeout = 2 * time.Second
-		b.write("own/db", "#!/bin/sh\ntrap '' TERM; sleep 1000 & echo $! >"+b.path("child")+"; "+end)
+		b.write("own/db", "#!/bin/sh\ntrap '' TERM; setsid sleep 1000 & echo $! >"+b.path("child")+"; "+end)
 		if err := m.Check(t.Context(), b.target); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %q", end, err, want)
 		}
