@@ -23,7 +23,6 @@ type Config struct {
 	AdminDir     string   // /etc/systemd/system
 	ScriptDir    string   // where .script files go
 	Systemctl    string   // the program; empty: systemctl on PATH
-	Journalctl   string   // likewise
 	Escape       string   // character that begins a placeholder: @
 	Incape       string   // character that begins a pattern in the name of a template: ^
 	Dependencies []string // directives whose values are names of units; empty: the usual ones
@@ -38,7 +37,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		UnitDir: "/run/systemd/system", ScriptDir: "/etc/marsadm/systemd-generated-scripts", Systemctl: "systemctl",
-		Journalctl: "journalctl", AdminDir: "/etc/systemd/system", Escape: "@", Incape: "^", Dependencies: dependencies, Retry: time.Second, Tries: 5,
+		AdminDir: "/etc/systemd/system", Escape: "@", Incape: "^", Dependencies: dependencies, Retry: time.Second, Tries: 5,
 	}
 }
 
@@ -51,7 +50,6 @@ func New(cfg Config) *Engine {
 	for _, f := range []struct{ to, from *string }{
 		{&cfg.UnitDir, &def.UnitDir}, {&cfg.ScriptDir, &def.ScriptDir}, {&cfg.Systemctl, &def.Systemctl},
 		{&cfg.AdminDir, &def.AdminDir}, {&cfg.Escape, &def.Escape}, {&cfg.Incape, &def.Incape},
-		{&cfg.Journalctl, &def.Journalctl},
 	} {
 		if *f.to == "" {
 			*f.to = *f.from

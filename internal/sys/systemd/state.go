@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"mars/internal/format/input"
 )
@@ -92,14 +91,6 @@ func parseState(block string) State {
 		Load: values["LoadState"], Result: values["Result"], active: values["ActiveState"], sub: values["SubState"],
 		oneshot: values["Type"] == "oneshot", hasJob: values["Job"] != "", exitStatus: values["ExecMainStatus"],
 	}
-}
-
-// WasStopped reports whether the last job of a unit since some time was a stop. Only the journal tells that: the state of
-// a stopped unit is the same as that of one whose program has exited.
-func (e *Engine) WasStopped(ctx context.Context, id string, since time.Time) bool {
-	out, err := Output(ctx, e.cfg.Journalctl, "--boot", "--quiet", "--reverse", "--lines=1", "--since=@"+strconv.FormatInt(since.Unix(), 10),
-		"--output=export", "--output-fields=JOB_TYPE", "_PID=1", "UNIT="+id, "JOB_TYPE=start", "JOB_TYPE=stop")
-	return err == nil && strings.Contains(out, "\nJOB_TYPE=stop\n")
 }
 
 // ShutsDown reports whether systemd stops the machine.

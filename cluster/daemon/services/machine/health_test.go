@@ -3,6 +3,7 @@ package machine
 import (
 	"errors"
 	"net/netip"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -11,11 +12,6 @@ import (
 	"mars/internal/format/conf"
 	"mars/internal/testkit/testutil"
 )
-
-// journalOfStop shows a stop job for the unit a.
-const journalOfStop = `#!/bin/sh
-case "$*" in *UNIT=a.service*) printf '__CURSOR=1\nJOB_TYPE=stop\n\n' ;; esac
-`
 
 func TestStopJobIsNoDeath(t *testing.T) {
 	for name, c := range map[string]struct{ a, b, stopped string }{
@@ -26,15 +22,34 @@ func TestStopJobIsNoDeath(t *testing.T) {
 	} {
 		b := newBench(t)
 		b.start()
-		b.write("journalctl", journalOfStop)
+		b.write(markerOf("a.service"), "inactive\n")
+		b.write(markerOf("b.service"), "active\n")
 		b.write("a.service", c.a+"\n")
 		b.write("b.service", c.b+"\n")
-		for _, when := range []string{"at first", "when the journal fails"} {
+		for _, when := range []string{"at first", "when the marker is unknown"} {
 			if s := b.look(); s.StoppedUnit != c.stopped || s.AllUp {
 				t.Errorf("%s, %s: %+v", name, when, s)
 			}
-			b.write("journalctl", "#!/bin/sh\nexit 1\n")
+			b.must(removeFile(b.path(markerOf("a.service"))))
 		}
+	}
+}
+
+// The previous release has started the units without markers.
+func TestExitWithNewMarkerIsNoStop(t *testing.T) {
+	b := newBench(t)
+	b.start()
+	marker := markerOf("a.service")
+	b.must(os.Remove(b.path("units/" + marker)))
+	b.restart()
+	b.write("a.service", "inactive\n")
+	if s := b.look(); s.StoppedUnit != "" || s.Died == "" || s.Prepared {
+		t.Errorf("without a marker: %+v", s)
+	}
+	b.write(marker, "inactive\n")
+	b.must(b.Prepare(t.Context(), b.target))
+	if s := b.look(); s.StoppedUnit != "" || s.Died == "" || !s.Prepared {
+		t.Errorf("with a new marker: %+v", s)
 	}
 }
 

@@ -11,7 +11,6 @@
 //
 //   - Without a health check, a unit counts as running if systemd says so.
 //   - The test of a file system writes nothing, so it can be answered from the cache.
-//   - Without a journal, a unit that a stop job has ended looks like one that has exited.
 package machine
 
 import (

@@ -32,6 +32,8 @@ show:*)
 	done ;;
 start:*.mount) echo mount >>calls; echo "9 1 1:3 / $PWD/srv/db rw - ext4 /dev/null rw" >mountinfo ;;
 stop:*.mount) echo unmount >>calls; : >mountinfo ;;
+start:mars-*) echo active >$3 ;;
+stop:mars-*) echo inactive >$3 ;;
 start:*) echo start ${3%.*} >>calls; echo active >$3 ;;
 kill:*) echo kill ${4%.*} >>calls; rm -f $4.hangs; [ ! -e $4.hangs-again ] || mv $4.hangs-again $4.hangs ;;
 stop:*) [ ! -e $3.hangs ] || exec sleep 1000; echo stop ${3%.*} >>calls; echo inactive >$3 ;;
@@ -72,7 +74,7 @@ func (b *bench) restart() {
 	allowed, err := conf.ParseAllowance([]string{b.path("srv"), "a", "b", "c", "*.timer"})
 	b.must(err)
 	b.host = newHost(services.Config{Root: "/mars", RunDir: b.path("run"), Allowed: allowed, HasDriver: true},
-		systemd.Config{UnitDir: b.path("units"), AdminDir: b.path("etc"), Systemctl: b.path("systemctl"), Journalctl: b.path("journalctl")})
+		systemd.Config{UnitDir: b.path("units"), AdminDir: b.path("etc"), Systemctl: b.path("systemctl")})
 	b.host.procDir = b.path("")
 	b.Machine = b.host.For("db")
 }

@@ -32,6 +32,10 @@ func (m *machine) Prepare(ctx context.Context, t services.Target) error {
 	if err := m.install(ctx, m.filesFor(t.Wish)); err != nil {
 		return err
 	}
+	if err := m.startMarkers(ctx, t.Wish.Units); err != nil {
+		m.unloaded = true // so the step is repeated
+		return err
+	}
 	if t.Wish.IsZero() {
 		m.removeFormatLogs()
 		_ = os.Remove(m.dir) // it stays while it has the record of a start
@@ -59,6 +63,7 @@ func (m *machine) install(ctx context.Context, want []systemd.File) error {
 	if m.hasFiles(want) {
 		return nil
 	}
+	m.stopObsoleteMarkers(ctx, want)
 	return m.replaceFiles(ctx, m.files(), want)
 }
 
@@ -75,7 +80,7 @@ func (m *machine) replaceFiles(ctx context.Context, old, want []systemd.File) er
 	return err
 }
 
-// filesFor returns the mount units and the guards of a spec.
+// filesFor returns the mount units, the guards and the markers of a spec.
 func (m *machine) filesFor(spec service.Local) (files []systemd.File) {
 	after := []string{"marsd.service"}
 	var needs string
@@ -88,14 +93,16 @@ func (m *machine) filesFor(spec service.Local) (files []systemd.File) {
 		needs = "AssertPathExists=" + m.startedPattern() + "\n"
 	}
 	for _, unit := range m.withActivated(spec.Units) {
-		order := "After=" + strings.Join(after, " ") + "\n"
-		if startsEarly(unit) {
-			order = ""
+		lines := needs
+		if !startsEarly(unit) {
+			lines += "After=" + strings.Join(after, " ") + "\n"
 		}
-		files = append(files, m.guardFile(unit, needs+order))
-		if slices.Contains(spec.Units, unit) { // no unit has to wait for the job of a timer
+		if slices.Contains(spec.Units, unit) { // no unit has to wait for the job of a timer, and marsd does not watch it
 			after = append(after, unit)
+			lines += "Wants=" + markerOf(unit) + "\n"
+			files = append(files, markerFile(unit))
 		}
+		files = append(files, m.guardFile(unit, lines))
 	}
 	for _, unit := range m.withActivated(spec.Held) {
 		files = append(files, m.blockingGuard(unit, "waits-for-start-service"))

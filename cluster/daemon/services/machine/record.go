@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 )
 
 // record is the path of a JSON file in the directory of this boot. It tells the next marsd what this one has done.
@@ -33,15 +32,6 @@ func (r record[T]) write(value T) error {
 		return err
 	}
 	return os.Rename(path+".new", path)
-}
-
-// writtenAt returns the time of the last write; zero if there is no record.
-func (r record[T]) writtenAt() time.Time {
-	info, err := os.Stat(string(r))
-	if err != nil {
-		return time.Time{}
-	}
-	return info.ModTime()
 }
 
 func (r record[T]) remove() error { return removeFile(string(r)) }

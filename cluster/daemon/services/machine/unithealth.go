@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"mars/internal/sys/systemd"
 )
-
-// journalLimit is how long the question for the cause of an end may delay the restart of a unit.
-const journalLimit = 5 * time.Second
 
 // firstEnded describes the first mount or unit of the start that is gone; "" if all are there. If stop jobs explain all
 // that is gone, it also returns the first stopped unit. A crash comes first, because it can cause stop jobs.
@@ -27,22 +23,16 @@ func (m *machine) firstEnded(ctx context.Context, v view) (cause, stoppedUnit st
 		if !state.Ended() && !state.Stopping() {
 			continue
 		}
-		if !state.Stopping() && !known[unit] && !m.wasStopped(ctx, cmp.Or(state.ID, unit)) {
+		if !state.Stopping() && !known[unit] && !m.wasStopped(ctx, unit) {
 			return describeEnd(unit, state) + m.explainExit(ctx, unit, state), ""
 		}
-		m.stopped[unit] = state.Ended() // a later question to a busy journal must not end the grace period
+		m.stopped[unit] = state.Ended() // a later question to a busy systemd must not end the grace period
 		stoppedUnit = cmp.Or(stoppedUnit, unit)
 	}
 	if stoppedUnit == "" {
 		return "", ""
 	}
 	return fmt.Sprintf("the unit %s was stopped", stoppedUnit), stoppedUnit
-}
-
-func (m *machine) wasStopped(ctx context.Context, unit string) bool {
-	ctx, cancel := context.WithTimeout(ctx, journalLimit)
-	defer cancel()
-	return m.engine.WasStopped(ctx, unit, m.started.writtenAt())
 }
 
 func describeEnd(unit string, state systemd.State) string {
