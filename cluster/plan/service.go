@@ -79,13 +79,14 @@ type ServiceHealth struct {
 
 	NetworkSettles bool   // a lasting fault of the network has only just ended
 	CheckPending   bool   // the health check has not succeeded since the units were started
+	NotReady       bool   // it has not succeeded for service.NotReadyLimit
 	Full           string // the mount point of a full file system
 }
 
 // ServiceFault is the result of a health test. The zero value stands for a passed one.
 type ServiceFault struct {
 	Text  string
-	Lasts bool // the test has failed for the time of the setting after
+	Lasts bool // the test has failed for the time of the setting after, or of restart-timeout
 }
 
 // Defect returns a lasting fault that a restart of the service may repair; "" if there is none.

@@ -17,6 +17,7 @@ import (
 //   - In a handover the service stops before the primary role moves.
 //   - When marsd exits, the service stops only if the machine or the device goes down, too.
 //   - A failed service never moves by itself to a member on which its last start has failed, or that fails a health test.
+//   - An application that is alive but not ready is neither restarted nor moved.
 //   - A brief fault stops nothing, and a fault of the network stops a service only if another member can take it.
 //
 // # Non-guarantees

@@ -19,6 +19,7 @@ func (p *servicePlanner) beginReport() {
 	p.report.Check = p.Spec.Check.Name
 	p.report.CheckObstacle = shortened(p.CheckObstacle)
 	p.report.Fault = shortened(p.fault())
+	p.report.NotReady = p.Health.NotReady
 	p.report.Settles = p.Health.NetworkSettles
 	p.report.Full = shortened(p.Health.Full)
 	p.report.AllowsNone = p.allowsNone()

@@ -33,6 +33,7 @@ func TestServiceAdvice(t *testing.T) {
 		"service-starting":       "start b: primary r",
 		"service-paused":         "service fault stopped a",
 		"service-unhealthy":      "service fault filesystem a",
+		"service-not-ready":      setHealthCheck + ";service fault not-ready a",
 		"service-full":           "service fault full a",
 		"service-check-missing":  setHealthCheck + ";service fault no-check b",
 		"service-unfit":          "service fault lacks b",
@@ -53,7 +54,7 @@ func TestServiceAdvice(t *testing.T) {
 	}
 }
 
-const setHealthCheck = "must a: set-health-check r app --every 1s --check-timeout 1s"
+const setHealthCheck = "must a: set-health-check r app --every 1s --check-timeout 1s --restart-timeout 20s"
 
 // serviceOpening declares the service. A mount keeps the device open, so it is left out where other nodes open that.
 func (d drawer) serviceOpening() string {

@@ -12,15 +12,15 @@ import (
 
 // This file checks the rest of P30: a brief fault moves nothing, and a lasting one is a problem.
 
-// healthFaults are those that only a health test or the journal shows.
-var healthFaults = []string{"carrier", "network", "filesystem", "full", "hangs", "loops", "stopped"}
+// healthFaults are those that only a health test or systemd shows. Unlike "hangs", "dead" stays after a restart.
+var healthFaults = []string{"carrier", "network", "filesystem", "full", "hangs", "loops", "stopped", "dead", "not-ready"}
 
 // slowTrialTime replaces trialTime if each of the three failures of a trial has to last first.
 const slowTrialTime = time.Minute
 
 func (m *model) trialTime() time.Duration {
 	for _, fault := range m.app.faults {
-		if fault == "hangs" || fault == "filesystem" {
+		if fault == "hangs" || fault == "dead" || fault == "filesystem" {
 			return slowTrialTime
 		}
 	}
@@ -61,7 +61,7 @@ func (m *model) hasServiceFault(n *node) bool {
 		return spec.Address.IsValid()
 	case "filesystem", "full":
 		return isPrimary && len(spec.Volumes) > 0
-	case "hangs":
+	case "hangs", "dead", "not-ready":
 		return isPrimary && spec.Check.Name != ""
 	case "stopped":
 		return n.system.state().stopped
@@ -88,5 +88,29 @@ func (m *model) checkFaultIsReported() {
 	m.demanded["reported fault"]++
 	if !m.await(trialTime, func() bool { return !isConcealed() }) && !m.w.failed() {
 		m.w.violation("P30-silent", "%s reports no problem of the service beside %v", m.primary().name, m.app.faults[m.primary()])
+	}
+}
+
+// checkOutageIsCritical: a health check that keeps failing on the primary is critical, also while marsd only waits.
+func (m *model) checkOutageIsCritical() {
+	isPlayedDown := func() bool {
+		primary := m.primary()
+		neverPasses := m.app.faults[primary] == "dead" || m.app.faults[primary] == "not-ready"
+		isCritical := primary.adviceFor("service-not-ready") != "" || primary.adviceFor("service-failed") != ""
+		return m.isQuiet() && neverPasses && m.hasServiceFault(primary) && !isCritical
+	}
+	if !m.await(keys.NotReadyLimit+trialTime, func() bool { return !isPlayedDown() }) && !m.w.failed() {
+		m.w.violation("P30-outage", "%s reports nothing critical beside %v", m.primary().name, m.app.faults[m.primary()])
+	}
+}
+
+// checkRecoveryGoesOn: while time passes, an application that is only not ready is neither restarted nor moved.
+func (m *model) checkRecoveryGoesOn(passTime func()) {
+	primary := m.primary()
+	recovers := m.isQuiet() && len(m.app.faults) == 1 && m.app.faults[primary] == "not-ready" && m.whyServiceIsDown(primary) == ""
+	starts := m.countStarts()
+	passTime()
+	if recovers && (m.countStarts() != starts || m.primary() != primary) {
+		m.w.violation("P30-recovery", "the service was interrupted on %s while it was not ready", primary.name)
 	}
 }

@@ -253,6 +253,12 @@ func (h *serviceHost) Unmount(context.Context, plan.StopMode) error {
 
 func (s *system) lacksCarrier() bool { return s.fault == "carrier" || s.fault == "network" }
 
+func (s *system) has(fault string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.fault == fault
+}
+
 // shows reports whether the node has a fault that needs some time after each start, and that time is over.
 func (h *serviceHost) shows(fault string) bool {
 	h.mu.Lock()
@@ -271,7 +277,10 @@ func (h *serviceHost) TestMounts(context.Context) (health services.MountHealth) 
 }
 
 func (h *serviceHost) Check(ctx context.Context, t services.Target) error {
-	if !h.shows("hangs") {
+	if h.has("not-ready") {
+		return keys.ErrNotReady
+	}
+	if !h.shows("hangs") && !h.has("dead") {
 		return nil
 	}
 	return errors.Join(errSabotaged, wait.Sleep(ctx, t.Wish.Check.Timeout))

@@ -27,6 +27,9 @@ var serviceMutants = map[string]struct{ scenario, rule string }{
 	"brief-fault-counts":    {"service-network", "P30-brief"},
 	"health-ignored":        {"service-network", "P30-silent"},
 	"faulty-member-chosen":  {"service-network", "P30-circle"},
+	"not-ready-is-dead":     {"service-not-ready", "P30-recovery"},
+	"outage-stays-warning":  {"service-not-ready", "P30-outage"},
+	"restart-has-no-limit":  {"service-not-ready", "P30-runs"},
 }
 
 const (
@@ -125,8 +128,9 @@ func (m *model) performService(f []string) {
 		m.expectService(func() *node { return m.w.named(f[1]) })
 	case "rests":
 		m.checkFaultIsReported()
-		m.checkNoCircle()
+		m.checkRecoveryGoesOn(m.checkNoCircle)
 		m.checkFaultIsReported()
+		m.checkOutageIsCritical()
 	case "brief":
 		m.checkBriefFault(f[1])
 	case "advice":
@@ -242,7 +246,7 @@ func (n *node) adviceFor(condition string) string {
 // followServiceAdvice awaits a condition, removes its cause and types its action. Then the condition has to end.
 func (m *model) followServiceAdvice(n *node, condition string) {
 	shown := func() bool { return n.adviceFor(condition) != "" }
-	if !m.await(trialTime, shown) {
+	if !m.await(keys.NotReadyLimit+trialTime, shown) {
 		m.w.violation("must", "%s does not report %s: %+v", n.name, condition, n.why().Reasons)
 		return
 	}

@@ -24,6 +24,12 @@ var (
 		"a handover cannot start it elsewhere. Remove the cause, or reboot that node; marsd keeps trying. "+
 			"Watch for {member} to close its device",
 		"marsadm view --watch {res}", "{member}")
+	condServiceNotReady = serviceConditions.add("service-not-ready", Critical, "",
+		"the service is not ready on {member}: {cause}",
+		"clients cannot use the application, and marsd waits so as not to interrupt a crash recovery. Look into the "+
+			"log of the application, and restart its unit if it makes no progress. "+
+			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
+		"marsadm view --watch {res}", "{member}")
 	condServiceStarting = serviceConditions.add("service-starting", Warning, "",
 		"the service does not run on {member} yet: {cause}",
 		"clients cannot use the application. Watch for the device to be opened; marsadm why {res} shows when the "+
@@ -35,7 +41,8 @@ var (
 		"marsadm primary {res}", "{member}")
 	condServiceUnhealthy = serviceConditions.add("service-unhealthy", Warning, "",
 		"the service fails a health test on {member}: {cause}",
-		"clients may be unable to use the application. If the fault lasts, marsd restarts or moves the service. "+
+		"clients may be unable to use the application. If the fault lasts, marsd restarts or moves the service, unless "+
+			"the application is only not ready. "+
 			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
 		"marsadm view --watch {res}", "{member}")
 	condServiceFull = serviceConditions.add("service-full", Warning, "", "the file system {cause} on {member} is full",
@@ -125,6 +132,8 @@ func findService(x *finder, r *ServiceReport) {
 		add(condServiceFailed, r.Host, r.Cause)
 	case r.is(schema.ServiceStarting) && onPrimary.Paused && r.Cause != "":
 		add(condServicePaused, r.Host, r.Cause)
+	case r.NotReady:
+		add(condServiceNotReady, r.Host, r.Cause)
 	case r.is(serviceUnhealthy):
 		add(condServiceUnhealthy, r.Host, r.Cause)
 	case r.is(schema.ServiceStarting) && spec.Exists() && x.is(schema.DeviceOn, r.Host):

@@ -17,6 +17,9 @@ type ServiceReport struct {
 	Units   []string          `json:"units"`   // in the order of their start
 	Address string            `json:"address"` // on Host; empty if it has none
 	Unfit   map[string]string `json:"unfit"`   // why each of these members could not run it
+
+	// NotReady is set for a starting or unhealthy service whose health check has failed for 30 seconds.
+	NotReady bool `json:"not_ready,omitempty"`
 }
 
 // The states that a ServiceReport has beside those of schema.ServiceState.
@@ -58,6 +61,10 @@ func Service(c *Context, members []string) *ServiceReport {
 	state, cause := serviceState(c, spec)
 	r.State = string(state)
 	r.Cause = cause
+	if r.is(schema.ServiceStarting) || r.is(serviceUnhealthy) {
+		onPrimary, _ := service.Answer(c.Tree, c.Resource(), r.Host)
+		r.NotReady = onPrimary.NotReady && cause != ""
+	}
 	return r
 }
 

@@ -52,6 +52,16 @@ func (f *failures) noteDeath(died string) {
 	f.deathCounted = died != ""
 }
 
+// noteVainRestart ends the attempts to start the service here, because each further one would take as long.
+func (f *failures) noteVainRestart(defect string) {
+	if f.deathCounted {
+		return
+	}
+	f.noteDeath("a restart has not helped: " + defect)
+	latest := &f.list[len(f.list)-1]
+	latest.Count = max(latest.Count, plan.MaxServiceAttempts)
+}
+
 // noteRestart counts a restart of a unit by systemd as a failed start, unless the death before it has been counted.
 func (f *failures) noteRestart(unit string) {
 	if !f.deathCounted || f.last().Step != plan.StepStart {

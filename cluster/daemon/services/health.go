@@ -22,6 +22,7 @@ type health struct {
 
 	mounts, check    monitor
 	checked          string // the program and the invocations of the units to which the findings of check belong
+	restarted        bool   // a failure has caused the last start, and the health check has not passed since
 	network, address faultTimer
 	networkFailedAt  time.Time   // when a fault of the network has last been found lasting
 	lacksNetwork     atomic.Bool // the health check cannot reach the virtual IP then
@@ -33,7 +34,6 @@ func newHealth(tests Tests, requests func() requestState, addressFault func() st
 	h.mounts.interval = func(Target) time.Duration { return mountTestInterval }
 	h.check.test = h.runCheck
 	h.check.interval = func(t Target) time.Duration { return t.Wish.Check.Every }
-	h.check.needsPass = true
 	return h
 }
 
@@ -52,6 +52,9 @@ func (h *health) reset() {
 	h.check.reset()
 	h.address = faultTimer{}
 }
+
+// noteStart tells whether a failure has caused the start of the units, by marsd or by systemd.
+func (h *health) noteStart(followsFailure bool) { h.restarted = followsFailure }
 
 // wait returns when the tests have ended. Their context has to end first.
 func (h *health) wait() {
@@ -82,15 +85,29 @@ func (h *health) assess(ctx context.Context, t Target, s plan.ServiceState) (res
 
 	if s.AllUp && t.Wish.Check.Name != "" {
 		found := h.followCheck(ctx, t, s.Invocations)
-		result.Check = found.timer.fault(t.After)
+		h.restarted = h.restarted && !found.hasPassed
+		result.Check = h.checkFault(t, found)
 		result.CheckPending = !found.hasPassed && !found.last.unusable
+		result.NotReady = found.outage.fault(service.NotReadyLimit).Lasts
 	} else {
 		h.check.reset()
 	}
 	return result
 }
 
-// followCheck runs the health check. After each start of a unit, by anyone, failures count only from its next success.
+// checkFault tells whether a failure of the health check counts. Before the first success the application can be in its
+// crash recovery, which a restart would begin again. So only a restart that has not helped has a limit then.
+func (h *health) checkFault(t Target, found findings) plan.ServiceFault {
+	switch {
+	case found.hasPassed:
+		return found.timer.fault(t.After)
+	case h.restarted:
+		return found.timer.fault(t.Wish.Check.RestartTimeout)
+	}
+	return plan.ServiceFault{Text: found.timer.text}
+}
+
+// followCheck runs the health check. Each start of a unit, by anyone, discards its findings.
 func (h *health) followCheck(ctx context.Context, t Target, invocations string) findings {
 	checked := t.Wish.Check.Name + " " + invocations
 	if h.checked != "" && h.checked != checked {
@@ -117,7 +134,7 @@ func (h *health) runCheck(ctx context.Context, t Target) verdict {
 	case errors.Is(err, service.ErrCheckUnusable):
 		return verdict{unusable: true}
 	case errors.Is(err, service.ErrNotReady):
-		return verdict{fault: err.Error(), excused: true}
+		return verdict{fault: err.Error(), notReady: true}
 	}
 	excused := seen.held || h.lacksNetwork.Load() || h.tests.IsFrozen(ctx)
 	return verdict{fault: err.Error(), excused: excused}

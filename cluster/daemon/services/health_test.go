@@ -15,7 +15,7 @@ import (
 var testTarget = Target{
 	Wish: service.Local{
 		Units: []string{"app.service"},
-		Check: service.Check{Name: "app", Every: 5 * time.Second, Timeout: 10 * time.Second},
+		Check: service.Check{Name: "app", Every: 5 * time.Second, Timeout: 10 * time.Second, RestartTimeout: 5 * time.Minute},
 	},
 	After: 30 * time.Second,
 }
@@ -89,6 +89,7 @@ func TestFaultCountsWhenItLasts(t *testing.T) {
 		"a hanging check":        {results: testResults{checkHangs: true}, reported: true, counts: true},
 		"marsd holds its FLUSH":  {results: testResults{checkHangs: true, held: true}, reported: true},
 		"it is frozen":           {results: testResults{checkHangs: true, frozen: true}, reported: true},
+		"it is not ready":        {results: testResults{checkErr: service.ErrNotReady}, reported: true},
 		"the program is missing": {results: testResults{checkErr: service.ErrCheckUnusable}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -118,13 +119,13 @@ func TestFaultCountsWhenItLasts(t *testing.T) {
 	}
 }
 
-// A crash recovery can take hours, also after a restart by systemd or by an administrator.
+// A crash recovery can take hours, also after a restart by an administrator.
 func TestCheckCountsAfterFirstSuccess(t *testing.T) {
 	withRunner(t, func(t *testing.T, r *runner, m *shownState) {
 		for _, invocation := range []string{"1", "2"} {
 			m.set(testResults{checkHangs: true})
 			m.showFor(time.Hour, running(invocation))
-			if f := r.facts(); !f.Health.CheckPending || f.Health.Check.Text == "" || f.Health.Check.Lasts || f.Failure.Count > 0 {
+			if f := r.facts(); !f.Health.CheckPending || f.Health.Check.Text == "" || f.Health.Check.Lasts || f.Failure.Count > 0 || !f.Health.NotReady {
 				t.Errorf("in the recovery %s: %+v", invocation, f)
 			}
 			m.set(testResults{})
@@ -148,6 +149,67 @@ func TestRepeatedHangsAddUp(t *testing.T) {
 		}
 		if got := r.facts().Failure; got.Count != 3 {
 			t.Errorf("after three hangs: %+v", got)
+		}
+	})
+}
+
+func restartStep() step {
+	return step{name: plan.StepStart, do: func(context.Context) error { return nil }, isRestart: true}
+}
+
+func TestHangAfterRestartFailsAtTheLimit(t *testing.T) {
+	limit := testTarget.Wish.Check.RestartTimeout
+	for _, by := range []string{"marsd", "systemd"} {
+		t.Run(by, func(t *testing.T) {
+			withRunner(t, func(t *testing.T, r *runner, m *shownState) {
+				before, after := running("1"), running("2")
+				before.Restarts = map[string]int{"app.service": 0}
+				m.showFor(time.Minute, before)
+				m.set(testResults{checkHangs: true})
+				if by == "marsd" {
+					r.begin(restartStep())
+				} else {
+					after.Restarts = map[string]int{"app.service": 1}
+				}
+				m.showFor(limit, after)
+				if f := r.facts(); !f.Health.NotReady || f.Health.Defect() != "" {
+					t.Errorf("before the limit: %+v", f)
+				}
+				m.showFor(time.Minute, after)
+				if f := r.facts(); f.Health.Defect() == "" || f.Failure.Count != plan.MaxServiceAttempts {
+					t.Errorf("after the limit: %+v", f)
+				}
+				m.set(testResults{}) // no standby has taken it, and the recovery ends
+				m.showFor(2*provenAfter, after)
+				if f := r.facts(); f.Health != (plan.ServiceHealth{}) || f.Failure.Count > 0 {
+					t.Errorf("after a late success: %+v", f)
+				}
+			})
+		})
+	}
+}
+
+// A limit would let a long crash recovery begin again and again.
+func TestRecoveryAfterRestartHasNoLimit(t *testing.T) {
+	withRunner(t, func(t *testing.T, r *runner, m *shownState) {
+		m.set(testResults{checkErr: service.ErrNotReady})
+		r.begin(restartStep())
+		m.showFor(service.NotReadyLimit-time.Second, running("1"))
+		if h := r.facts().Health; h.NotReady || h.Fault() == "" {
+			t.Errorf("at first: %+v", h)
+		}
+		for _, c := range []struct {
+			results testResults
+			lasts   time.Duration
+		}{
+			{testResults{checkErr: service.ErrNotReady}, time.Hour},
+			{testResults{checkHangs: true}, time.Minute}, // the time before does not count for the limit
+		} {
+			m.set(c.results)
+			m.showFor(c.lasts, running("1"))
+			if f := r.facts(); !f.Health.NotReady || f.Health.Defect() != "" || f.Failure.Count > 0 {
+				t.Errorf("with %+v: %+v", c.results, f)
+			}
 		}
 	})
 }

@@ -40,6 +40,7 @@ func (f *faultTimer) fault(after time.Duration) plan.ServiceFault {
 type verdict struct {
 	fault    string
 	excused  bool   // the fault can have a cause outside of the tested part
+	notReady bool   // the application is alive, but serves no clients
 	unusable bool   // the test could not be run
 	full     string // see MountHealth
 }
@@ -49,17 +50,17 @@ func (v verdict) passes() bool { return v.fault == "" && !v.unusable }
 // findings is what the runs of a test have shown so far.
 type findings struct {
 	last      verdict
-	timer     faultTimer
+	timer     faultTimer // of the faults that a restart may repair
+	outage    faultTimer // also of an application that is not ready
 	hasPassed bool
 }
 
 // monitor repeats a test that can hang, in a goroutine of its own.
 type monitor struct {
-	test      func(context.Context, Target) verdict
-	interval  func(Target) time.Duration
-	needsPass bool   // failures count only after the first success
-	changed   func() // wakes the runner
-	wg        sync.WaitGroup
+	test     func(context.Context, Target) verdict
+	interval func(Target) time.Duration
+	changed  func() // wakes the runner
+	wg       sync.WaitGroup
 
 	mu     sync.Mutex
 	cancel context.CancelFunc // nil: it does not run
@@ -121,7 +122,8 @@ func (m *monitor) note(ctx context.Context, v verdict, after time.Duration) {
 	before := m.findings
 	m.last = v
 	m.hasPassed = m.hasPassed || v.passes()
-	m.timer.note(v.fault, v.excused || (m.needsPass && !m.hasPassed))
+	m.timer.note(v.fault, v.excused || v.notReady)
+	m.outage.note(v.fault, v.excused && m.hasPassed)
 	if v != before.last || m.hasPassed != before.hasPassed || m.timer.fault(after) != before.timer.fault(after) {
 		m.changed()
 	}

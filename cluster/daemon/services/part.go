@@ -203,7 +203,8 @@ func (p *Part) Execute(_ *symlinktree.Snapshot, a plan.Action) (replica.Transiti
 	case plan.RestartService:
 		p.Log.Warn("restarting the service", logkey.Because, a.Cause)
 		p.noteSizes()
-		p.runner.begin(step{name: plan.StepStart, do: func(ctx context.Context) error { return p.restart(ctx, t, a.Mode) }})
+		restart := func(ctx context.Context) error { return p.restart(ctx, t, a.Mode) }
+		p.runner.begin(step{name: plan.StepStart, do: restart, isRestart: true})
 	case plan.StopService:
 		p.runner.begin(step{name: plan.StepStop, mode: a.Mode, do: func(ctx context.Context) error { return p.stop(ctx, a.Mode) }})
 	case plan.GrowService:

@@ -35,6 +35,8 @@ type step struct {
 	name plan.ServiceStep
 	mode plan.StopMode
 	do   func(context.Context) error
+
+	isRestart bool // the start follows a failure
 }
 
 // replaces reports whether the step cancels another one.
@@ -102,6 +104,7 @@ func (r *runner) begin(s step) {
 	r.interrupt()
 	if s.name == plan.StepStart || s.name == plan.StepStop {
 		r.health.reset()
+		r.health.noteStart(s.isRestart)
 		r.endPause()
 	}
 	r.step = &s
@@ -255,7 +258,7 @@ func (r *runner) note(state plan.ServiceState, results plan.ServiceHealth) {
 		r.runningSince = time.Now()
 		r.healthySince = time.Now()
 	}
-	if results.Fault() != "" {
+	if results.Fault() != "" || results.CheckPending {
 		r.healthySince = time.Now()
 	}
 	staysUp := state.AllUp && time.Since(r.runningSince) >= settleTime
@@ -269,6 +272,10 @@ func (r *runner) note(state plan.ServiceState, results plan.ServiceHealth) {
 	if !state.ShutsDown && r.target.Template == "" {
 		if restarted != "" {
 			r.failures.noteRestart(restarted)
+			r.health.noteStart(true)
+		}
+		if results.CheckPending && results.Check.Lasts {
+			r.failures.noteVainRestart(results.Check.Text)
 		}
 		died := state.Died
 		if paused {

@@ -89,7 +89,8 @@ var (
 	HealthCheck = keyOf(setting.HealthCheck.Row,
 		optional("name", Off, func(s *Spec) *string { return &s.Service.Check.Name }, byRow(setting.HealthCheck), strings.Clone),
 		checkSpan("every", func(s *Spec) *int64 { return &s.Service.Check.Every }),
-		checkSpan("timeout", func(s *Spec) *int64 { return &s.Service.Check.Timeout }))
+		checkSpan("timeout", func(s *Spec) *int64 { return &s.Service.Check.Timeout }),
+		checkSpan("restart-timeout", func(s *Spec) *int64 { return &s.Service.Check.RestartTimeout }))
 )
 
 // Off is the value that turns off a setting.

@@ -12,18 +12,22 @@ import (
 	"mars/symlinktree"
 )
 
-// The defaults of a health check, and the limit of both its durations.
+// The defaults of a health check, and the limit of its durations.
 const (
-	DefaultCheckEvery   = 5 * time.Second
-	DefaultCheckTimeout = 10 * time.Second
-	MaxCheckSpan        = time.Hour
+	DefaultCheckEvery     = 5 * time.Second
+	DefaultCheckTimeout   = 10 * time.Second
+	DefaultRestartTimeout = 5 * time.Minute
+	MaxCheckSpan          = time.Hour
 )
+
+// NotReadyLimit is for how long a health check has to fail until that is critical, also if marsd keeps waiting.
+const NotReadyLimit = 30 * time.Second
 
 // ErrCheckUnusable marks the result of a health check that could not be run. It tells nothing about the application.
 var ErrCheckUnusable = errors.New("cannot be run")
 
 // ErrNotReady marks the result of a health check whose application is alive, but serves no clients yet, as a database in
-// its crash recovery. That causes no restart, but the service does not count as started.
+// its crash recovery. That causes no restart, but the service does not count as running.
 var ErrNotReady = errors.New("finds the application not ready")
 
 // Check is the health check of a service, with its defaults filled in. The zero value stands for none.
@@ -31,6 +35,8 @@ type Check struct {
 	Name    string
 	Every   time.Duration // between two runs
 	Timeout time.Duration // of a run
+
+	RestartTimeout time.Duration // for so long it may keep failing after a restart, until the service has failed
 }
 
 // parseCheck refuses a health check that no command would have stored.
@@ -38,7 +44,7 @@ func parseCheck(given schema.HealthCheck) (schema.HealthCheck, error) {
 	if _, err := conf.ParseCheckName(given.Name); err != nil {
 		return schema.HealthCheck{}, err
 	}
-	for _, seconds := range []int64{given.Every, given.Timeout} {
+	for _, seconds := range []int64{given.Every, given.Timeout, given.RestartTimeout} {
 		if seconds < 0 || seconds > int64(MaxCheckSpan/time.Second) {
 			return schema.HealthCheck{}, fmt.Errorf("%d seconds are not between 1s and %s", seconds, input.FormatSpan(MaxCheckSpan))
 		}
@@ -65,6 +71,8 @@ func (w Spec) CheckInForce() Check {
 		Name:    w.Check.Name,
 		Every:   cmp.Or(time.Duration(w.Check.Every)*time.Second, DefaultCheckEvery),
 		Timeout: cmp.Or(time.Duration(w.Check.Timeout)*time.Second, DefaultCheckTimeout),
+
+		RestartTimeout: cmp.Or(time.Duration(w.Check.RestartTimeout)*time.Second, DefaultRestartTimeout),
 	}
 }
 

@@ -11,8 +11,8 @@ func TestCheckInForce(t *testing.T) {
 		links []string
 		want  Check
 	}{
-		"defaults":       {[]string{link, `{"name":"db"}`}, Check{"db", DefaultCheckEvery, DefaultCheckTimeout}},
-		"durations":      {[]string{link, `{"name":"db","every":60,"timeout":2}`}, Check{"db", time.Minute, 2 * time.Second}},
+		"defaults":       {[]string{link, `{"name":"db"}`}, Check{"db", DefaultCheckEvery, DefaultCheckTimeout, DefaultRestartTimeout}},
+		"durations":      {[]string{link, `{"name":"db","every":60,"timeout":2,"restart_timeout":3600}`}, Check{"db", time.Minute, 2 * time.Second, time.Hour}},
 		"a path":         {links: []string{link, `{"name":"../../../bin/sh"}`}},
 		"an argument":    {links: []string{link, `{"name":"db --drop"}`}},
 		"no pause":       {links: []string{link, `{"name":"db","every":-1}`}},

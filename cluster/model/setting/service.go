@@ -57,5 +57,5 @@ func asHealthCheck(_ Value, decoded any) string {
 	span := func(name string, seconds int64) string {
 		return option(name, seconds, input.FormatSpan(time.Duration(seconds)*time.Second))
 	}
-	return check.Name + span("every", check.Every) + span("timeout", check.Timeout)
+	return check.Name + span("every", check.Every) + span("timeout", check.Timeout) + span("restart-timeout", check.RestartTimeout)
 }

@@ -12,6 +12,7 @@ import (
 // The metrics of a resource with a service.
 var (
 	serviceRunning   = gauge("service_running", "Whether the application runs on the designated primary.", "resource")
+	serviceNotReady  = gauge("service_not_ready", "Whether the application has been started, and has failed its health check for 30 seconds.", "resource")
 	serviceUnfit     = gauge("service_unfit_members", "Members that could not start the application.", "resource")
 	serviceUnchecked = gauge("service_unchecked_members", "Members that cannot run the health check of the application.", "resource")
 )
@@ -21,6 +22,7 @@ func (o out) service(res string, r *status.ServiceReport) {
 		return
 	}
 	o.putBool(serviceRunning, r.Runs(), res)
+	o.putBool(serviceNotReady, r.NotReady, res)
 	o.put(serviceUnfit, float64(len(r.Unfit)), res)
 }
 
@@ -51,7 +53,7 @@ func serviceTable(sum *status.Summary) *table {
 
 func serviceBadge(s *status.ServiceReport) badge {
 	switch {
-	case s.State == "failed", s.State == "stuck":
+	case s.State == "failed", s.State == "stuck", s.NotReady:
 		return critical
 	case !s.Runs(), len(s.Unfit) > 0:
 		return warning

@@ -26,10 +26,14 @@ func TestServiceMetrics(t *testing.T) {
 	check := &status.HealthCheckReport{Name: "http", Unchecked: map[string]string{"b": "it lacks http"}}
 	o := &status.Overview{Node: &status.NodeReport{Host: "a"}, Resources: []status.ResourceOverview{
 		{Report: &status.Report{Resource: "r0", Host: "a", Kind: "member", Service: database, HealthCheck: check}},
-		{Report: &status.Report{Resource: "r1", Host: "a", Kind: "member", Service: &status.ServiceReport{State: "failed"}}},
+		{Report: &status.Report{Resource: "r1", Host: "a", Kind: "member", Service: &status.ServiceReport{State: "starting", NotReady: true}}},
 		{Report: &status.Report{Resource: "r2", Host: "a", Kind: "member"}},
 	}}
-	const want = `# HELP mars_service_running Whether the application runs on the designated primary.
+	const want = `# HELP mars_service_not_ready Whether the application has been started, and has failed its health check for 30 seconds.
+# TYPE mars_service_not_ready gauge
+mars_service_not_ready{resource="r0"} 0
+mars_service_not_ready{resource="r1"} 1
+# HELP mars_service_running Whether the application runs on the designated primary.
 # TYPE mars_service_running gauge
 mars_service_running{resource="r0"} 1
 mars_service_running{resource="r1"} 0
@@ -41,7 +45,7 @@ mars_service_unchecked_members{resource="r0"} 1
 mars_service_unfit_members{resource="r0"} 1
 mars_service_unfit_members{resource="r1"} 0
 `
-	err := testutil.GatherAndCompare(metrics(o, counted{}), strings.NewReader(want), "mars_service_running",
+	err := testutil.GatherAndCompare(metrics(o, counted{}), strings.NewReader(want), "mars_service_not_ready", "mars_service_running",
 		"mars_service_unchecked_members", "mars_service_unfit_members")
 	if err != nil {
 		t.Error(err)

@@ -22,6 +22,9 @@ var (
 		help: "time between two runs of the check; default " + input.FormatSpan(service.DefaultCheckEvery)})
 	optCheckTimeout = textOption(option{name: "check-timeout", value: "SPAN", nonEmpty: true, strict: true,
 		help: "time after which a run is killed, and counts as failed; default " + input.FormatSpan(service.DefaultCheckTimeout)})
+	optRestartTimeout = textOption(option{name: "restart-timeout", value: "SPAN", nonEmpty: true, strict: true,
+		help: "time for which the check may keep failing after a restart, until the service has failed; default " +
+			input.FormatSpan(service.DefaultRestartTimeout)})
 	optStartServices = switchOption(option{name: "start-services", strict: true,
 		help: "with --all: also start the units, and bring up the virtual IPs"})
 )
@@ -61,10 +64,10 @@ func serviceVerbs() []verb {
 		help: "let the primary test whether the application answers",
 		about: "NAME is a program in " + conf.CheckDir + " on each member, or one of the shipped checks postgresql " +
 			"and http. If the check keeps failing after its first success, marsd restarts the service, and with " +
-			"automatic failover then moves it. Options that are left out are reset. As for each command, --timeout limits " +
-			"only the command itself.",
+			"automatic failover then moves it. The exit code 75 means alive but not ready, which restarts and moves " +
+			"nothing. Options that are left out are reset. As for each command, --timeout limits only the command itself.",
 		example:  "marsadm set-health-check r0 postgresql --every 10s",
-		options:  uses(optCheckEvery, optCheckTimeout),
+		options:  uses(optCheckEvery, optCheckTimeout, optRestartTimeout),
 		complete: offer("postgresql", "http", desired.Off),
 		single:   true,
 	}), {
@@ -114,10 +117,11 @@ func setAddress(_ context.Context, j *job, address string) error {
 func setHealthCheck(_ context.Context, j *job, name string) error {
 	every, everyErr := checkSpan("--every", optCheckEvery.of(j))
 	timeout, timeoutErr := checkSpan("--check-timeout", optCheckTimeout.of(j))
-	if err := cmp.Or(everyErr, timeoutErr); err != nil {
+	restartTimeout, restartErr := checkSpan("--restart-timeout", optRestartTimeout.of(j))
+	if err := cmp.Or(everyErr, timeoutErr, restartErr); err != nil {
 		return err
 	}
-	check := schema.HealthCheck{Name: name, Every: every, Timeout: timeout}
+	check := schema.HealthCheck{Name: name, Every: every, Timeout: timeout, RestartTimeout: restartTimeout}
 	if name == "" && check != (schema.HealthCheck{}) {
 		return refusal.Usage("set-health-check: off takes no options")
 	}

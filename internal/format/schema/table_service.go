@@ -48,6 +48,9 @@ type HealthCheck struct {
 	Name    string `json:"name"`
 	Every   int64  `json:"every,omitempty"`   // seconds between two runs; 0: the default
 	Timeout int64  `json:"timeout,omitempty"` // seconds that a run may take; 0: the default
+
+	// RestartTimeout is for how many seconds the check may keep failing after a restart; 0: the default. Since version 0.8.
+	RestartTimeout int64 `json:"restart_timeout,omitempty"`
 }
 
 // ServiceHold keeps a service from starting until a person has decided. The zero value holds nothing back.
@@ -93,6 +96,9 @@ type ServiceReport struct {
 
 	// GrownTo is the sum of the volume sizes, in bytes, to which the file systems of a running service have grown; since version 0.8.
 	GrownTo int64 `json:"grown_to,omitempty"`
+
+	// NotReady is set if the health check has kept failing, so that clients have an outage; since version 0.8.
+	NotReady bool `json:"not_ready,omitempty"`
 
 	// Wish does not cover the health check, because version 0.6 computes that digest, too.
 	Check         string `json:"check,omitempty"`          // name of the health check that the member has looked for

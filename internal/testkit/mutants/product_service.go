@@ -24,6 +24,12 @@ var serviceMutants = []Mutant{
 		In: "services.faultTimer.fault", Old: "!f.since.IsZero() && f.lasted >= after", New: `OLD || f.text != ""`},
 	// A service counts as healthy while its parts are up.
 	{Name: "health-ignored", In: "services.health.assess", New: "return result"},
+	// An application that is not ready counts as dead.
+	{Name: "not-ready-is-dead", In: "services.monitor.note", Old: "v.excused || v.notReady", New: "v.excused"},
+	// A health check that keeps failing is only a warning.
+	{Name: "outage-stays-warning", In: "plan.servicePlanner.beginReport", Old: "p.Health.NotReady", New: "OLD && false"},
+	// marsd waits for ever for the first success after a restart.
+	{Name: "restart-has-no-limit", In: "services.health.checkFault", Old: "h.restarted", New: "OLD && false"},
 	// A service moves to a standby that fails a health test.
 	{Name: "faulty-member-chosen", In: "plan.servicePlanner.mayTry", Old: `report.Fault != ""`, New: "OLD && false"},
 }
