@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mars/cluster/daemon/services"
+	"mars/cluster/model/service"
 	"mars/internal/format/conf"
 	"mars/internal/sys/logkey"
 )
@@ -45,13 +46,13 @@ func signatures(ctx context.Context, device string) (string, error) {
 	return strings.Join(strings.Fields(out), ", "), err
 }
 
-func filesystemOf(t services.Target, volume string) string {
+func volumeOf(t services.Target, name string) service.Volume {
 	for _, v := range t.Wish.Volumes {
-		if v.Name == volume {
-			return v.Filesystem
+		if v.Name == name {
+			return v
 		}
 	}
-	return ""
+	return service.Volume{}
 }
 
 // growDue includes each volume after a start, because a former primary may have failed before it has grown that.
@@ -90,7 +91,7 @@ func (m *machine) Grow(ctx context.Context, t services.Target, volume string) er
 		return err
 	}
 	size, blocks := sizeOf(device), blocksOf(mount.Point)
-	if filesystemOf(t, volume) == conf.XFS {
+	if volumeOf(t, volume).Filesystem == conf.XFS {
 		_, err = runOnVolume(ctx, "xfs_growfs", "-d", mount.Point)
 	} else {
 		_, err = runOnVolume(ctx, "resize2fs", device)

@@ -15,14 +15,14 @@ import (
 	"mars/cluster/daemon/services"
 )
 
-// formatScript makes the file system $1 on the device $2. It checks for a signature and runs mkfs in one
-// process, so it finishes even if marsd exits in between.
+// formatScript makes the file system $1 on the device $2, with the further options $3. It checks for a signature and
+// runs mkfs in one process, so it finishes even if marsd exits in between.
 const formatScript = `found=$(wipefs --no-act --noheadings --output=TYPE "$2") || exit
 if [ -n "$found" ]; then
 	echo "$2 has a signature of $found, so marsd does not format it"
 	exit 1
 fi
-exec "mkfs.$1" -q "$2"`
+exec "mkfs.$1" -q $3 "$2"`
 
 // formatLogPrefix begins the name of the file with the output of mkfs; the name of the volume follows. That file is
 // locked for as long as mkfs has it open.
@@ -44,7 +44,8 @@ func (m *machine) Format(ctx context.Context, t services.Target, volume string) 
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command("/bin/sh", "-c", formatScript, "format", filesystemOf(t, volume), t.Devices[volume])
+	v := volumeOf(t, volume)
+	cmd := exec.Command("/bin/sh", "-c", formatScript, "format", v.Filesystem, t.Devices[volume], formatOptions(v))
 	cmd.Stdout = log
 	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for marsd

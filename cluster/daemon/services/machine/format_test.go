@@ -67,3 +67,19 @@ func TestProbeFindsFailedFormat(t *testing.T) {
 		t.Errorf("after mkfs by hand, %q are unproven", got)
 	}
 }
+
+func TestFormatServesProjectQuota(t *testing.T) {
+	testutil.Program(t, "mkfs.ext4")
+	testutil.Program(t, "dumpe2fs")
+	testutil.Program(t, "wipefs")
+	b := newBench(t)
+	b.write("image", "")
+	b.must(os.Truncate(b.path("image"), 16<<20))
+	b.target.Wish.Volumes[0].Filesystem = "ext4"
+	b.target.Wish.Volumes[0].Options = "noatime,prjquota"
+	b.target.Devices[""] = b.path("image")
+	b.must(b.Format(t.Context(), b.target, ""))
+	if lacksFeature(t.Context(), b.path("image"), "project") {
+		t.Error("the kernel would not mount the new file system with prjquota")
+	}
+}

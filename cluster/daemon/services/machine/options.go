@@ -14,6 +14,17 @@ import (
 
 // This file adapts and checks the options of a mount, which depend on the type of its file system.
 
+// projectQuota is the only option for which ext4 needs a feature that mkfs leaves out by default.
+const projectQuota = "prjquota"
+
+// formatOptions returns the arguments of mkfs that the mount options of a volume need.
+func formatOptions(v service.Volume) string {
+	if v.Filesystem == conf.Ext4 && slices.Contains(input.Words(v.Options), projectQuota) {
+		return "-O project,quota -I 256" // smaller inodes have no room for the project
+	}
+	return ""
+}
+
 // mountOptions adds nouuid for XFS, which otherwise refuses a volume while a snapshot of it is mounted.
 func (m *machine) mountOptions(v service.Volume) string {
 	options := input.Words(conf.MountOptions(v.Options))
@@ -54,8 +65,6 @@ func (v view) optionObstacles(ctx context.Context, vol service.Volume, device st
 	if err := conf.CheckMountOptions(vol.Options, cmp.Or(vol.Filesystem, present.Type)); err != nil {
 		return missing("%s%v", service.OptionsRefused, err)
 	}
-	// mkfs.ext4 leaves out the feature for this option. Unlike the other quotas, it cannot do without.
-	const projectQuota = "prjquota"
 	getsQuota := slices.Contains(input.Words(vol.Options), projectQuota) && !strings.Contains(present.SuperOptions, projectQuota)
 	if getsQuota && present.Type == conf.Ext4 && lacksFeature(ctx, device, "project") {
 		return missing("%s%s needs the feature project of ext4", service.OptionsRefused, projectQuota)
