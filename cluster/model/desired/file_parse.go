@@ -10,6 +10,7 @@ import (
 
 	"mars/cluster/model/refusal"
 	"mars/cluster/model/setting"
+	"mars/internal/format/conf"
 	"mars/internal/format/input"
 	"mars/internal/format/volume"
 	"mars/internal/sys/lists"
@@ -120,6 +121,9 @@ func (r *reader) value(e entry, k *Key, to Settings) {
 	set := func(e entry, f Field) {
 		r.text(e, func(text string) error {
 			to[k.Path(f)] = text
+			if namesProgram(k, f) {
+				return cmp.Or(conf.RefuseSwitch(text), f.Check(text))
+			}
 			return f.Check(text)
 		})
 	}
@@ -141,6 +145,10 @@ func (r *reader) value(e entry, k *Key, to Settings) {
 	if !to.Has(k) && len(r.mistakes) == before {
 		r.fail(e, "a key takes none of its options from the defaults", "%s is missing", names[0])
 	}
+}
+
+func namesProgram(k *Key, f Field) bool {
+	return (k == HealthCheck && f.Name == "name") || (k == Rehearse && f.Name == "check")
 }
 
 const encryptionHint = "marsadm set-target --key encrypts an archive; for the disks, put LUKS below the pool"

@@ -19,7 +19,7 @@ type row struct {
 	examples    []string // in YAML
 }
 
-// readRows returns the rows of the section about the keys, by key. A row of several keys has one example for each.
+// readRows returns the rows of the section about the keys, by key.
 func readRows(manual string) map[string]row {
 	_, section, _ := strings.Cut(manual, "\n## Keys\n")
 	section, _, _ = strings.Cut(section, "\n## ")
@@ -29,18 +29,12 @@ func readRows(manual string) map[string]row {
 		if !strings.HasPrefix(line, "| `") || len(cells) < 2 {
 			continue
 		}
-		keys := codeIn(cells[0])
-		for i, key := range keys {
-			r := row{description: sentence(cells[1])}
-			if len(cells) > 2 {
-				examples, _, _ := strings.Cut(cells[2], ". ") // the names of further options follow
-				r.examples = codeIn(examples)
-			}
-			if len(keys) > 1 && len(r.examples) == len(keys) {
-				r.examples = r.examples[i : i+1]
-			}
-			rows[key] = r
+		r := row{description: sentence(cells[1])}
+		if len(cells) > 2 {
+			examples, _, _ := strings.Cut(cells[2], ". ") // the names of further options follow
+			r.examples = codeIn(examples)
 		}
+		rows[strings.Trim(cells[0], "`")] = r
 	}
 	return rows
 }

@@ -15,16 +15,19 @@ type node struct {
 	Title       string           `json:"title,omitempty"`
 	Description string           `json:"description,omitempty"`
 	Type        []string         `json:"type,omitempty"`
+	Pattern     string           `json:"pattern,omitempty"`
+	Minimum     *int             `json:"minimum,omitempty"`
+	Maximum     *int             `json:"maximum,omitempty"`
+	Enum        []any            `json:"enum,omitempty"`
+	Not         *node            `json:"not,omitempty"`
+	Items       *node            `json:"items,omitempty"`
+	MaxItems    int              `json:"maxItems,omitempty"`
 	Examples    []any            `json:"examples,omitempty"`
 	Properties  map[string]*node `json:"properties,omitempty"`
 	Patterns    map[string]*node `json:"patternProperties,omitempty"`
 	Others      any              `json:"additionalProperties,omitempty"` // false, or the schema of further keys
 	Definitions map[string]*node `json:"definitions,omitempty"`
 }
-
-// plain returns the schema of a value that marsadm reads as text. YAML 1.1 takes off for a boolean, and a list stands for
-// its words. The schema checks no value, so that it never refuses what marsadm accepts; marsadm validate does that.
-func plain() *node { return &node{Type: []string{"string", "number", "boolean", "array"}} }
 
 // mapping returns the schema of a mapping with only these keys. It can be empty.
 func mapping(keys map[string]*node) *node {
@@ -34,15 +37,17 @@ func mapping(keys map[string]*node) *node {
 // named returns the schema of a mapping whose keys the user names.
 func named(value *node) *node { return &node{Type: []string{"object", "null"}, Others: value} }
 
-// plainOr returns a schema that takes a plain value instead of a mapping, too.
-func plainOr(m *node) *node {
-	m.Type = append(plain().Type, "object")
-	return m
+// or returns a schema that takes a mapping as well as the plain values of n.
+func (n *node) or(m *node) *node {
+	n.Type = append(n.Type, "object")
+	n.Properties = m.Properties
+	n.Others = m.Others
+	return n
 }
 
 func ref(name string) *node { return &node{Ref: "#/definitions/" + name} }
 
-// generator collects the keys that the manual lacks.
+// generator collects the keys that the manual or the table of forms lacks.
 type generator struct {
 	rows map[string]row
 	err  error
@@ -50,10 +55,10 @@ type generator struct {
 
 func generate(manual string) ([]byte, error) {
 	g := &generator{rows: readRows(manual)}
-	definitions := map[string]*node{"size": g.describe("size", plain())}
+	definitions := map[string]*node{"size": g.describe("size", sizeForm.schema())}
 	defaults, resource := map[string]*node{}, map[string]*node{"size": ref("size")}
 	for _, k := range desired.Keys {
-		definitions[k.Name] = g.describe(k.Name, valueOf(k))
+		definitions[k.Name] = g.describe(k.Name, g.valueOf(k))
 		resource[k.Name] = ref(k.Name)
 		if !k.IsOfService() {
 			defaults[k.Name] = ref(k.Name)
@@ -63,9 +68,9 @@ func generate(manual string) ([]byte, error) {
 	for _, name := range []string{"size", desired.Filesystem.Name, desired.Mount.Name} {
 		volume[name] = ref(name)
 	}
-	resource["volumes"] = g.describe("volumes", named(plainOr(mapping(volume))))
+	resource["volumes"] = g.describe("volumes", named(sizeForm.schema().or(mapping(volume))))
 	root := mapping(map[string]*node{
-		"voters":            g.describe("voters", plain()),
+		"voters":            g.describe("voters", anyForm.schema()),
 		desired.DefaultsKey: g.describe(desired.DefaultsKey, mapping(defaults)),
 		"resources":         g.describe("resources", named(mapping(resource))),
 	})
@@ -76,18 +81,28 @@ func generate(manual string) ([]byte, error) {
 	return append(text, '\n'), errors.Join(g.err, err)
 }
 
-func valueOf(k *desired.Key) *node {
+func (g *generator) valueOf(k *desired.Key) *node {
+	main := g.plain(k.Name)
 	if k == desired.Address {
-		return plainOr(named(plain())) // one address for each site
+		return main.or(named(g.plain(k.Name))) // one address for each site
 	}
 	if len(k.Fields) == 1 {
-		return plain()
+		return main
 	}
 	options := make(map[string]*node)
 	for _, f := range k.Fields {
-		options[f.Name] = plain()
+		options[f.Name] = g.plain(k.Path(f))
 	}
-	return plainOr(mapping(options))
+	return main.or(mapping(options))
+}
+
+// plain returns the schema of a value that marsadm reads as text.
+func (g *generator) plain(path string) *node {
+	f, ok := forms[path]
+	if !ok {
+		g.err = errors.Join(g.err, fmt.Errorf("the value %s has no form", path))
+	}
+	return f.schema()
 }
 
 func (g *generator) describe(key string, n *node) *node {

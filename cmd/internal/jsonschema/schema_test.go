@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -36,7 +37,7 @@ func TestShippedSchemaIsCurrent(t *testing.T) {
 	}
 }
 
-// A validator that this project did not write agrees with marsadm about the keys of a file.
+// A validator that this project did not write agrees with marsadm about the keys and the values of a file.
 func TestSchemaAgreesWithMarsadm(t *testing.T) {
 	schema, err := jsonschema.NewCompiler().Compile(project + schemaPath)
 	if err != nil {
@@ -57,6 +58,20 @@ func TestSchemaAgreesWithMarsadm(t *testing.T) {
 		"resources: {db: {auto-failover: {max-los: 5s}}}":                          false,
 		"resources: {db: {copies: {count: 2}}}":                                    false,
 		"resources: {db: {volumes: {wal: {size: 1G, units: [db.service]}}}}":       false,
+		"resources: {db: {filesystem: zfs}}":                                       false,
+		"resources: {db: {copies: two}}":                                           false,
+		"resources: {db: {size: [1, 2]}}":                                          false,
+		"resources: {db: {size: 1g}}":                                              false,
+		"resources: {db: {retention: 7}}":                                          false,
+		"resources: {db: {mount: srv/db}}":                                         false,
+		"resources: {db: {address: {east: 192.0.2.1}}}":                            false,
+		"resources: {db: {sync-mode: always}}":                                     false,
+		"resources: {db: {auto-failover: {after: soon}}}":                          false,
+		"resources: {db: {volumes: {wal: large}}}":                                 false,
+		"resources: {db: {health-check: true}}":                                    false,
+		"resources: {db: {health-check: {name: yes}}}":                             false,
+		"resources: {db: {health-check: /usr/bin/check}}":                          false,
+		"resources: {db: {rehearse: {every: 7d, check: on}}}":                      false,
 		"defaults: {mount: /srv}":                                                  false,
 	}
 	rows := readRows(string(read(t, manualPath)))
@@ -76,6 +91,39 @@ func TestSchemaAgreesWithMarsadm(t *testing.T) {
 		_, ours := desired.Parse([]byte(text))
 		if theirs := schema.Validate(value); (ours == nil) != isValid || (theirs == nil) != isValid {
 			t.Errorf("%s\nmarsadm: %v\nthe schema: %v", text, ours, theirs)
+		}
+	}
+}
+
+// An editor that marks a valid file teaches its user to ignore it.
+func TestSchemaAcceptsEachValidValue(t *testing.T) {
+	schema, err := jsonschema.NewCompiler().Compile(project + schemaPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := strings.Split(`0|1|3|4096|0x10|1_000|+2|"3"|true|false|on|On|OFF|yes|no|none|t|F|default|manual|pause|all|[on]|[3]|[]|`+
+		`1G|1.5 GiB|64MB|4K|5s|90 Seconds|1h30m|1H30M|1.5h|7 days|2w|01:30:00|0s|500ms|" 5s "|XFS|ext4|/srv/db|//srv/db.1/|root|www-data:33|`+
+		`async|SYNC|sync 2|sync,1|near 1 100|[sync, 1]|lag=1m:10m|[lag=1m:10m]|noatime,acl|[noatime, acl]|db.service|[a, b]|`+
+		`192.0.2.10/24|2001:db8::5/64|east=192.0.2.10/24 west=192.0.2.11/24|[east=192.0.2.10/24]|postgresql`, "|")
+	for _, k := range desired.Keys {
+		for i, f := range k.Fields {
+			layout := "%s"
+			if i > 0 {
+				layout = fmt.Sprintf("\n      %s: off\n      %s: %%s", k.Fields[0].Name, f.Name)
+			}
+			for _, value := range values {
+				text := fmt.Sprintf("resources:\n  db:\n    %s: "+layout, k.Name, value)
+				if _, err := desired.Parse([]byte(text)); err != nil {
+					continue
+				}
+				var document any
+				if err := yaml.Unmarshal([]byte(text), &document); err != nil {
+					t.Fatal(err)
+				}
+				if schema.Validate(document) != nil {
+					t.Errorf("the schema refuses %s: %s", k.Path(f), value)
+				}
+			}
 		}
 	}
 }

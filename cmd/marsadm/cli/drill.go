@@ -36,6 +36,9 @@ func setRehearseVerb() verb {
 
 func setRehearse(_ context.Context, j *job, every time.Duration) (err error) {
 	schedule := schema.DrillSchedule{Every: int64(every / time.Second), Check: optDrillCheck.of(j)}
+	if err := conf.RefuseSwitch(schedule.Check); err != nil {
+		return refusal.Usage("--check: %v", err)
+	}
 	if text := optDrillTimeout.of(j); text != "" {
 		if schedule.Timeout, err = setting.ParseDrillSpan(text); err != nil {
 			return refusal.Usage("--drill-timeout: %v", err)

@@ -115,6 +115,9 @@ func setAddress(_ context.Context, j *job, address string) error {
 }
 
 func setHealthCheck(_ context.Context, j *job, name string) error {
+	if err := conf.RefuseSwitch(name); err != nil {
+		return refusal.Usage("%v", err)
+	}
 	every, everyErr := checkSpan("--every", optCheckEvery.of(j))
 	timeout, timeoutErr := checkSpan("--check-timeout", optCheckTimeout.of(j))
 	restartTimeout, restartErr := checkSpan("--restart-timeout", optRestartTimeout.of(j))

@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"slices"
 
 	"mars/internal/format/input"
 )
@@ -28,4 +29,12 @@ func ParseProgramName(text, dir string) (string, error) {
 		return "", fmt.Errorf("%.80q is no name of a program in %s; give neither a path nor arguments", text, dir)
 	}
 	return text, nil
+}
+
+// RefuseSwitch refuses a new name of a program that is meant to turn a setting on. Stored names stay valid.
+func RefuseSwitch(name string) error {
+	if slices.Contains([]string{"on", "yes", "true"}, input.Key(name)) {
+		return fmt.Errorf("%q is no name of a program; name one, such as postgresql", name)
+	}
+	return nil
 }
