@@ -34,7 +34,8 @@ func group(found []Finding, total int) []Problem {
 		k := keyOf(f)
 		i := slices.IndexFunc(byKey[k], func(g int) bool {
 			first := groups[g][0]
-			manySimilar := count[k] > maxSimilar && f.Resource != "" && first.Resource != ""
+			hasOwnCause := f.Name == condDrillFailed.Name // it differs in more than numbers
+			manySimilar := count[k] > maxSimilar && f.Resource != "" && first.Resource != "" && !hasOwnCause
 			return manySimilar || sameText(first.Problem, first.Resource, f.Problem, f.Resource)
 		})
 		if i < 0 {

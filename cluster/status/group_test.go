@@ -77,3 +77,13 @@ func TestGroupEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedDrillsKeepTheirCauses(t *testing.T) {
+	var found []Finding
+	for i, cause := range []string{"no unit", "no unit", "no user", "no superblock", "no network", "no program"} {
+		found = append(found, Finding{Condition: Condition{Name: condDrillFailed.Name, Problem: cause}, Resource: fmt.Sprint("r", i)})
+	}
+	if got := group(found, len(found)); len(got) != 5 || len(got[0].Resources) != 2 {
+		t.Errorf("five causes give %+v", got)
+	}
+}

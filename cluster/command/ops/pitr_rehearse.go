@@ -10,6 +10,7 @@ import (
 	"mars/cluster/command/change"
 	"mars/cluster/command/control"
 	"mars/cluster/command/rules"
+	"mars/cluster/model/drill"
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/wording"
@@ -122,27 +123,41 @@ func exitCodeOf(err error) int {
 func FailDrill(s *control.Session, cause error) error { return typedTest(s, nil).Fail(s, cause) }
 
 func typedTest(s *control.Session, test func(status.SnapshotReport) (code int, valid bool)) FailoverTest {
-	record := func(result schema.Rehearsal, _ error) error {
-		if err := s.Apply([]change.Op{change.Set(schema.Rehearsed.Of(s.Res, s.Host).To(result))}); err != nil {
-			return err
-		}
-		outcome := eventlog.Succeeded
-		if result.Code != 0 {
-			outcome = eventlog.Failed
-		}
-		SubmitDrill(s, outcome, result.Took, "only a command that a user has given, on a snapshot", "has "+verdictOf(result))
-		return nil
+	return FailoverTest{Test: test, Record: func(result schema.Rehearsal, _ error) error { return recordTypedTest(s, result) }}
+}
+
+// recordTypedTest does not replace a failed scheduled drill, because a command can test something else, or nothing.
+func recordTypedTest(s *control.Session, result schema.Rehearsal) error {
+	outcome := eventlog.Succeeded
+	if result.Code != 0 {
+		outcome = eventlog.Failed
 	}
-	return FailoverTest{Test: test, Record: record}
+	event := drillEvent(s, outcome, result.Took, "only a command that a user has given, on a snapshot", "has "+verdictOf(result))
+	isScheduled := drill.ScheduleOf(s.Tree, s.Res).Every != 0
+	event.AfterFailedDrill = isScheduled && drill.FailureOf(s.Tree, s.Res, s.Host) != ""
+	if event.AfterFailedDrill {
+		s.Warn("the scheduled drill on %s still counts as failed; marsadm rehearse %s repeats it", s.Host, s.Res)
+	} else if err := s.Apply([]change.Op{change.Set(schema.Rehearsed.Of(s.Res, s.Host).To(result))}); err != nil {
+		return err
+	}
+	submitDrillEvent(s, event)
+	return nil
 }
 
 // SubmitDrill records the end of a failover test in the event log. ending continues "The drill of r0 on hostb", and
 // must have no output of a program, because the event leaves this node. tested names its steps.
 func SubmitDrill(s *control.Session, result eventlog.Result, took time.Duration, tested, ending string) {
-	event := eventlog.Event{
+	submitDrillEvent(s, drillEvent(s, result, took, tested, ending))
+}
+
+func drillEvent(s *control.Session, result eventlog.Result, took time.Duration, tested, ending string) eventlog.Event {
+	return eventlog.Event{
 		Kind: eventlog.Drill, Time: s.Env.Now().Add(-took), Resources: []string{string(s.Res)}, Host: s.Host,
 		Text: fmt.Sprintf("The drill of %s on %s %s.", s.Res, s.Host, ending), Result: result, Seconds: took.Seconds(), Tested: tested,
 	}
+}
+
+func submitDrillEvent(s *control.Session, event eventlog.Event) {
 	if err := eventlog.At(s.Env.FS, s.Tree.Root(), s.Node).Submit(event); err != nil {
 		s.Warn("the event log lacks this drill: %v", err)
 	}

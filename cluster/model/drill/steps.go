@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Steps names what the trial tests, in its order, for the event log and the report.
+// Steps names what the trial tests, in its order, and then what it leaves out, for the event log and the report.
 func (t Trial) Steps() string {
 	if t.IsEmpty() {
 		return "nothing"
@@ -18,8 +18,21 @@ func (t Trial) Steps() string {
 		}
 		steps = append(steps, step)
 	}
+	var untested []string
 	if t.Check == "" {
-		return strings.Join(steps, ", ") + "; not the application"
+		untested = append(untested, "the application")
+	} else {
+		steps = append(steps, "the application with the program "+t.Check)
 	}
-	return strings.Join(steps, ", ") + ", the application with the program " + t.Check
+	if len(t.Service.Units) > 0 {
+		untested = append(untested, "the start of the units")
+	}
+	if t.Service.Address.IsValid() {
+		untested = append(untested, "clients at the virtual IP")
+	}
+	text := strings.Join(steps, ", ")
+	for _, part := range untested {
+		text += "; not " + part
+	}
+	return text
 }

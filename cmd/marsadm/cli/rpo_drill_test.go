@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mars/cluster/status"
+	"mars/internal/storage/eventlog"
 )
 
 func TestPassHidesNoFailureOfAnotherMember(t *testing.T) {
@@ -14,6 +15,19 @@ func TestPassHidesNoFailureOfAnotherMember(t *testing.T) {
 	r.addRehearsal([]status.RehearsalReport{{Host: "c", Passed: true, Age: 3600}, {Host: "b", Age: 7200}}, now)
 	if r.Drill.Passed || r.Drill.Host != "b" {
 		t.Errorf("%+v", r.Drill)
+	}
+}
+
+func TestCommandHidesNoFailedDrill(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	events := []eventlog.Event{
+		{Kind: eventlog.Drill, Node: "b", Time: now.Add(-2 * time.Hour), Result: eventlog.Failed},
+		{Kind: eventlog.Drill, Node: "b", Time: now.Add(-time.Hour), Result: eventlog.Succeeded, AfterFailedDrill: true},
+	}
+	var r RPOResource
+	r.addEvents(events, rpoSource{Now: now, Period: period{From: now.Add(-3 * time.Hour), To: now}})
+	if r.Drill.Passed || len(r.Drills) != 2 {
+		t.Errorf("the last drill is %+v of %+v", r.Drill, r.Drills)
 	}
 }
 

@@ -269,7 +269,7 @@ func (r *RPOResource) addEvents(events []eventlog.Event, src rpoSource) {
 		if isCheck, readData := ops.IsArchiveCheck(e); isCheck {
 			test.ReadData = &readData
 			r.ArchiveCheck = test
-		} else if e.Kind == eventlog.Drill && e.Result != eventlog.Interrupted {
+		} else if e.Kind == eventlog.Drill && e.Result != eventlog.Interrupted && !e.AfterFailedDrill {
 			r.Drill = test
 		}
 	}

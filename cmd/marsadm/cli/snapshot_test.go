@@ -91,6 +91,34 @@ func TestSnapshotCommand(t *testing.T) {
 	}
 }
 
+func TestCommandClearsNoFailedDrill(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, "hostb")
+	r.use("pair")
+	r.startDaemon("")
+	r.script("look", "exit 0")
+	for path, value := range map[string]string{
+		schema.Drills.Of("r0").Path:             `{"every":604800}`,
+		schema.Rehearsed.Of("r0", "hostb").Path: "1795434600.000000000,3.000,1,log-000000001-hosta,4096",
+		schema.Drilled.Of("r0", "hostb").Path:   `{"ended":1795434600000000000,"failure":"it lacks a unit"}`,
+	} {
+		if err := r.tree().Set(path, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if res := r.run("rehearse", "r0", "--", "$DIR/look"); res.code != 0 || !strings.Contains(res.err, "still counts as failed") {
+		t.Errorf("the command: %+v", res)
+	}
+	if res := r.run("why", "r0"); !strings.Contains(res.out, "the last drill on hostb has failed: it lacks a unit") {
+		t.Errorf("the warning is gone: %+v", res)
+	}
+	r.run("set-rehearse", "r0", "off")
+	r.run("rehearse", "r0", "--", "$DIR/look")
+	if last := schema.Rehearsed.Of("r0", "hostb").Get(r.tree()); last.Code != 0 {
+		t.Errorf("without a schedule, the last test is %v", last)
+	}
+}
+
 // The command of a temporary snapshot gets the devices of all volumes.
 func TestSnapshotCommandWithVolumes(t *testing.T) {
 	t.Parallel()

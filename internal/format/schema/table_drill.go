@@ -28,7 +28,7 @@ type DrillState struct {
 	Request value.Stamp `json:"request,omitempty"` // the last DrillRequest that the member has taken up
 
 	// The last drill that has passed or failed.
-	Ended    value.Stamp `json:"ended,omitempty"`    // equals Rehearsal.Time, until a failover test with a command follows
+	Ended    value.Stamp `json:"ended,omitempty"`    // equals Rehearsal.Time, until a test with a command replaces a pass
 	Schedule value.Stamp `json:"schedule,omitempty"` // stamp of the link Drills that it has followed
 	Failure  string      `json:"failure,omitempty"`  // "": it has passed
 

@@ -38,6 +38,8 @@ type Event struct {
 
 	// Tested names the steps of a Drill. It is empty if the drill was interrupted, and in events of version 0.7.
 	Tested string `json:"tested,omitempty"`
+	// AfterFailedDrill is set for a test with a command while the scheduled drill of that member counts as failed.
+	AfterFailedDrill bool `json:"after_failed_drill,omitempty"`
 
 	Failover *RoleChange     `json:"failover,omitempty"` // of a Handover, a Failover, Recovered or LossMeasured
 	Gap      *Interval       `json:"gap,omitempty"`
