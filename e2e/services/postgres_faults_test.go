@@ -229,6 +229,10 @@ sed -i 's/, compiled by /, upgraded by /' .` + postgresPrograms + `postgres
 dpkg-deb -Znone --build . /tmp/new.deb
 rm -f /usr/sbin/policy-rc.d; systemctl enable postgresql)`
 
+// quietUnit keeps the messages of systemd about the database, such as that of its stop, out of the journal.
+const quietUnit = `printf '[Service]\nLogLevelMax=notice\n' | install -D /dev/stdin /run/systemd/system/` + postgresUnit + `.service.d/quiet.conf
+systemctl daemon-reload`
+
 // upgradePackage begins on the standby, where the package tries in vain to start the server.
 func (s *faultStory) upgradePackage() {
 	s.run(s.standby, buildUpgrade)
@@ -236,12 +240,14 @@ func (s *faultStory) upgradePackage() {
 	s.awaitStopped(s.standby)
 
 	s.run("hosta", buildUpgrade)
+	s.run("hosta", quietUnit)
 	s.withoutMove(func() {
 		s.run("hosta", "dpkg --no-triggers --unpack /tmp/new.deb")
 		s.expectReport("stop")
 		s.expectThroughout(2*failoverDelay, "! systemctl is-active "+postgresUnit) // other packages take their time
 		s.run("hosta", "DEBIAN_FRONTEND=noninteractive dpkg --no-triggers --configure postgresql-15")
 	})
+	s.run("hosta", "rm /run/systemd/system/"+postgresUnit+".service.d/quiet.conf && systemctl daemon-reload")
 	if version := s.mustQuery("select version()"); !strings.Contains(version, "upgraded by") {
 		s.t.Fatalf("after the upgrade the old server runs: %s", version)
 	}
