@@ -49,7 +49,7 @@ func fileOf(table string) string {
 var postgresDamages = []postgresDamage{
 	{name: "typo in a setting", onStandby: addSettings("'work_mem = 64M'")},
 	{name: "missing settings", onStandby: "rm -r /etc/postgresql/15/main"},
-	{name: "too little memory", onStandby: addSettings("'shared_buffers = 7TB'")},
+	{name: "too little memory", onStandby: addSettings("huge_pages=on 'shared_buffers = 1TB'")},
 	{name: "missing certificate", onStandby: addSettings(`ssl=on "ssl_cert_file = '/etc/ssl/db.pem'"`)},
 	{name: "missing log directory", onStandby: addSettings(`logging_collector=on "log_directory = '/srv/logs/db'"`)},
 	{name: "missing library of a type", onStandby: "rm /usr/lib/postgresql/15/lib/hstore.so"},
