@@ -23,8 +23,7 @@ var (
 	optCheckTimeout = textOption(option{name: "check-timeout", value: "SPAN", nonEmpty: true, strict: true,
 		help: "time after which a run is killed, and counts as failed; default " + input.FormatSpan(service.DefaultCheckTimeout)})
 	optRestartTimeout = textOption(option{name: "restart-timeout", value: "SPAN", nonEmpty: true, strict: true,
-		help: "time for which the check may keep failing after a restart, until the service has failed; default " +
-			input.FormatSpan(service.DefaultRestartTimeout)})
+		help: "time for which the check may keep failing after a restart; default " + input.FormatSpan(service.DefaultRestartTimeout)})
 	optStartServices = switchOption(option{name: "start-services", strict: true,
 		help: "with --all: also start the units, and bring up the virtual IPs"})
 )
