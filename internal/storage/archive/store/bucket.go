@@ -111,7 +111,16 @@ func (b *bucket) call(ctx context.Context, bytes int, requests func(context.Cont
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	}
-	return fmt.Errorf("%s: %w", b.target, cause(err))
+	return fmt.Errorf("%s%s: %w", b.target, b.route(), cause(err))
+}
+
+// route names the proxy that the environment has for the server, because an error can be its own; "" without one.
+func (b *bucket) route() string {
+	proxy, _ := b.transport.Proxy(&http.Request{URL: b.client.EndpointURL()})
+	if proxy == nil {
+		return ""
+	}
+	return " through the proxy " + proxy.Host + " of the environment"
 }
 
 func (b *bucket) Create(ctx context.Context) error {
