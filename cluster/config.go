@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"path"
 	"path/filepath"
@@ -70,6 +71,7 @@ type Config struct {
 	Notify          []string
 	NotifyHeartbeat string        // a URL that gets a request each minute while all is well; "" = none
 	NotifyDelay     time.Duration // how long a problem has to last before it is announced; 0 = a minute
+	NotifyProxy     string        // URL of the proxy for notifications, which can have a password; "" = that of the environment
 
 	EventsAge time.Duration // how long this node keeps the events of the cluster; 0 = 400 days
 
@@ -116,6 +118,8 @@ type Config struct {
 	Transport  transport.Config
 	Identity   *transport.Identity                                // instead of one made from the secret
 	OpenExport func(device.ExportConfig) (export.Exported, error) // instead of an NBD export
+	// instead of the network, for the requests of notifications
+	NotifyTransport http.RoundTripper
 	// sizes of the parts that resyncs compare and copy; equal on all nodes
 	SyncSizes device.SyncSizes
 	// instead of one of PageCache bytes; it may be smaller than these can be
@@ -291,6 +295,9 @@ func (c *Config) validateParts(bad func(format string, args ...any)) {
 		bad("allowed services: %w", err)
 	}
 	if _, err := conf.ParseDestinations(c.Notify, c.NotifyHeartbeat); err != nil {
+		bad("notifications: %w", err)
+	}
+	if _, err := conf.ParseProxy(c.NotifyProxy); err != nil {
 		bad("notifications: %w", err)
 	}
 	if c.NotifyDelay != 0 && (c.NotifyDelay < time.Second || c.NotifyDelay > time.Hour) {

@@ -33,20 +33,22 @@ func (n *Notifier) startAttempts(ctx context.Context) {
 		case o.busy || time.Now().Before(o.retryAt):
 		case len(o.Queue) > 0:
 			o.busy = true
-			go n.attempt(ctx, result{outbox: o, message: o.next()})
+			go n.attempt(ctx, n.webClient(), result{outbox: o, message: o.next()})
 		case o.to.Kind == conf.Heartbeat && o.needsObserver() && n.observer != nil && n.observer.watch.AllIsWell(o.to.ID):
 			o.busy = true
-			go n.attempt(ctx, result{outbox: o})
+			go n.attempt(ctx, n.webClient(), result{outbox: o})
 		}
 	}
 }
 
+func (n *Notifier) webClient() webClient { return webClient{proxy: n.Proxy, transport: n.Transport} }
+
 // attempt runs beside the Notifier, so that a destination that hangs delays no other.
-func (n *Notifier) attempt(ctx context.Context, r result) {
+func (n *Notifier) attempt(ctx context.Context, web webClient, r result) {
 	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	ended := r
-	send := func() { ended.output, ended.err = deliver(limited, ended.outbox.to, ended.message) }
+	send := func() { ended.output, ended.err = deliver(limited, web, ended.outbox.to, ended.message) }
 	if r.outbox.calls.DoContext(ctx, attemptTimeout+killTimeout, send) {
 		r = ended
 	} else {

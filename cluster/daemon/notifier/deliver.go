@@ -23,12 +23,12 @@ var errTimeout = errors.New("it has not answered in time")
 
 // deliver delivers a message. A heartbeat gets a request without it. output is the end of what a failed program has
 // printed.
-func deliver(ctx context.Context, to conf.Destination, m *message.Notice) (output string, err error) {
+func deliver(ctx context.Context, web webClient, to conf.Destination, m *message.Notice) (output string, err error) {
 	switch to.Kind {
 	case conf.Heartbeat:
-		return "", request(ctx, to.Address(), nil)
+		return "", web.request(ctx, to.Address(), nil)
 	case conf.Webhook:
-		return "", request(ctx, to.Address(), encode(m))
+		return "", web.request(ctx, to.Address(), encode(m))
 	case conf.Mail:
 		return sendMail(ctx, to.Address(), m)
 	}

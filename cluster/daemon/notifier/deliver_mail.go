@@ -26,10 +26,9 @@ func sendMail(ctx context.Context, address string, m *message.Notice) (output st
 
 // mailText returns a mail with the line ends of Unix. The agent adds the sender and the date.
 func mailText(address string, m *message.Notice) []byte {
-	subject := mime.QEncoding.Encode("utf-8", oneLine(m.Subject))
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "To: %s\n", address)
-	fmt.Fprintf(&b, "Subject: %s\n", strings.ReplaceAll(subject, "?= =?", "?=\n =?"))
+	b.WriteString(subjectHeader(m.Subject))
 	b.WriteString("Auto-Submitted: auto-generated\n")
 	b.WriteString("MIME-Version: 1.0\n")
 	b.WriteString("Content-Type: text/plain; charset=utf-8\n")
@@ -38,4 +37,14 @@ func mailText(address string, m *message.Notice) []byte {
 	fmt.Fprintln(body, m.Text)
 	body.Close()
 	return bytes.ReplaceAll(b.Bytes(), []byte("\r\n"), []byte("\n"))
+}
+
+// subjectHeader gives each encoded word a line of its own. It can have 75 characters, and RFC 2047 allows 76 for its line.
+func subjectHeader(subject string) string {
+	plain := oneLine(subject)
+	encoded := mime.QEncoding.Encode("utf-8", plain)
+	if encoded == plain {
+		return "Subject: " + plain + "\n"
+	}
+	return "Subject:\n " + strings.ReplaceAll(encoded, " ", "\n ") + "\n"
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"mime"
@@ -51,7 +52,7 @@ func TestWebhookGetsText(t *testing.T) {
 		got <- m
 	}))
 	defer server.Close()
-	_, err := deliver(t.Context(), destination(t, server.URL), sampleMessage)
+	_, err := deliver(t.Context(), webClient{}, destination(t, server.URL), sampleMessage)
 	mustSucceed(t, err)
 	m := <-got
 	if m.Subject != markup || !strings.Contains(m.Text, "&lt;!channel&gt;") || strings.Contains(m.Text, "@all") || strings.Contains(m.Text, "](") {
@@ -91,9 +92,67 @@ func TestErrorsHideURL(t *testing.T) {
 		{untrusted.URL + "/hidden", "certificate"},
 		{server.URL + "/hidden/hang", "in time"}, // the last one, because it ends ctx
 	} {
-		output, err := deliver(ctx, destination(t, tt[0]), sampleMessage)
+		output, err := deliver(ctx, webClient{}, destination(t, tt[0]), sampleMessage)
 		if err == nil || !strings.Contains(err.Error(), tt[1]) || strings.Contains(err.Error(), "hidden") || strings.Contains(err.Error(), "127.") || output != "" {
 			t.Errorf("%s: %v, %q", tt[0], err, output)
+		}
+	}
+}
+
+func TestProxy(t *testing.T) {
+	target := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the proxy is bypassed") }))
+	defer target.Close()
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method == http.MethodConnect || r.Header.Get("Proxy-Authorization") == "":
+			w.WriteHeader(http.StatusProxyAuthRequired)
+		case r.URL.Path != "/allowed":
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	defer proxy.Close()
+	address := proxy.Listener.Addr().String()
+	setting, err := conf.ParseProxy("http://user:hidden@" + address)
+	mustSucceed(t, err)
+	route := "through the proxy " + address + " of notify-proxy: "
+	for url, want := range map[string]string{
+		target.URL + "/allowed":                                  "<nil>",
+		target.URL + "/hidden":                                   route + "the server answers HTTP 403 Forbidden",
+		"https://" + target.Listener.Addr().String() + "/hidden": route + "the proxy answers HTTP 407 Proxy Authentication Required",
+	} {
+		_, err := deliver(t.Context(), webClient{proxy: setting}, destination(t, url), sampleMessage)
+		if got := fmt.Sprint(err); got != want {
+			t.Errorf("%s: %s, want %s", url, got, want)
+		}
+	}
+}
+
+func TestRetryAfter(t *testing.T) {
+	const serverTime = "Mon, 04 Jan 2010 10:00:00 GMT"
+	for _, tt := range []struct {
+		code  int
+		value string
+		want  time.Duration
+	}{
+		{429, "30", 30 * time.Second},
+		{503, "Mon, 04 Jan 2010 10:02:00 GMT", 2 * time.Minute},
+		{429, "Mon, 04 Jan 2010 09:00:00 GMT", 0},
+		{429, "9999999999999999999", time.Hour},
+		{429, "-5", 0},
+		{429, "", 0},
+		{400, "30", 0},
+	} {
+		response := &http.Response{StatusCode: tt.code, Header: http.Header{"Retry-After": {tt.value}, "Date": {serverTime}}}
+		if got := retryAfter(response); got != tt.want {
+			t.Errorf("%d with %q: %v, want %v", tt.code, tt.value, got, tt.want)
+		}
+	}
+}
+
+func TestEncodedSubjectHasShortLines(t *testing.T) {
+	for line := range strings.SplitSeq(subjectHeader("MARS CRITICAL: ä"+strings.Repeat(" db is down", 12)), "\n") {
+		if len(line) > 76 {
+			t.Errorf("%d characters: %s", len(line), line)
 		}
 	}
 }
@@ -124,7 +183,7 @@ func script(t *testing.T, commands string) (conf.Destination, string) {
 func TestProgramGetsJSONAndNoSecret(t *testing.T) {
 	t.Setenv("MARS_SECRET", "hidden")
 	program, dir := script(t, `read -r line; printf '%s' "$line" >input; printf '%s' "$#$MARS_SECRET$MARS_X$MARS_NOTIFY_SUBJECT" >env`)
-	_, err := deliver(t.Context(), program, sampleMessage)
+	_, err := deliver(t.Context(), webClient{}, program, sampleMessage)
 	mustSucceed(t, err)
 	input, _ := os.ReadFile(filepath.Join(dir, "input"))
 	env, _ := os.ReadFile(filepath.Join(dir, "env"))
@@ -135,7 +194,7 @@ func TestProgramGetsJSONAndNoSecret(t *testing.T) {
 
 func TestOutputStaysOutOfError(t *testing.T) {
 	program, _ := script(t, "echo hidden >&2; exit 3")
-	output, err := deliver(t.Context(), program, sampleMessage)
+	output, err := deliver(t.Context(), webClient{}, program, sampleMessage)
 	if output != "hidden" || err == nil || !strings.HasSuffix(err.Error(), "exit status 3") {
 		t.Errorf("%q, %v", output, err)
 	}
@@ -147,7 +206,7 @@ func TestTimeoutKillsChildren(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := deliver(ctx, program, sampleMessage)
+		_, err := deliver(ctx, webClient{}, program, sampleMessage)
 		ended <- err
 	}()
 	var pid []byte

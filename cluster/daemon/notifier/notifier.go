@@ -6,6 +6,8 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net/http"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -24,6 +26,7 @@ import (
 type Settings struct {
 	Destinations []conf.Destination
 	Delay        time.Duration // how long a problem has to last
+	Proxy        *url.URL      // nil: that of the environment
 }
 
 // The times that follow from the delay.
@@ -47,6 +50,8 @@ type Config struct {
 	Log    *slog.Logger
 	Now    func() time.Time       // the wall clock
 	Status func() *status.Context // the present state as this node sees it
+
+	Transport http.RoundTripper // replaces the network in a simulation; nil otherwise
 }
 
 // Notifier watches the cluster while its node is a sender, and delivers messages.

@@ -23,7 +23,7 @@ func (n *Notifier) answerTest(ctx context.Context) {
 	m := testMessage(schema.UUID.Get(n.Tree), n.Node, n.Now())
 	for _, o := range n.outboxes {
 		test := schema.NotifyResult{Token: token, Of: len(n.outboxes), Name: o.to.String()}
-		go n.attempt(ctx, result{outbox: o, message: m, test: test})
+		go n.attempt(ctx, n.webClient(), result{outbox: o, message: m, test: test})
 	}
 }
 

@@ -44,6 +44,10 @@ func setLine(flags *pflag.FlagSet, l conf.Line) error {
 		if err != nil && conf.IsSecret(l.Name) {
 			return fmt.Errorf("%s: %w", l.Name, err)
 		}
+		if err != nil && conf.MayHaveURL(l.Value) { // err can quote it
+			return fmt.Errorf("%s takes no URL: that belongs to %s, %s or %s", l.Name,
+				conf.NotifySetting, conf.HeartbeatSetting, conf.NotifyProxySetting)
+		}
 		if err != nil {
 			return fmt.Errorf("%s = %s: %w", l.Name, l.Value, err)
 		}

@@ -46,7 +46,7 @@ type HTTP struct {
 
 // Reloadable are the settings that can change in a running marsd; the others need marsd reload or a restart.
 var Reloadable = []string{"log-rotate-size", "log-level", "verify-rate", conf.NotifySetting,
-	conf.HeartbeatSetting, conf.NotifyDelaySetting}
+	conf.HeartbeatSetting, conf.NotifyDelaySetting, conf.NotifyProxySetting}
 
 // Values of --kernel-nbd.
 const (
@@ -237,7 +237,7 @@ func (s *Settings) Warnings() (list []string) {
 	for _, p := range s.Pools {
 		list = append(list, p.Warnings...)
 	}
-	return list
+	return append(list, s.unusablePrograms()...)
 }
 
 // MissingPools returns a warning for each pool whose directory cannot be found. marsd starts without it.

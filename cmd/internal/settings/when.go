@@ -58,6 +58,7 @@ var When = map[string]string{
 	"notify":           "you want to be told of problems and failovers",
 	"notify-heartbeat": "a service elsewhere should notice the loss of the whole cluster",
 	"notify-delay":     "reboots without a drain cause messages, or you want them earlier",
+	"notify-proxy":     "the webhook or the heartbeat can be reached only through a proxy",
 	"http":             "you monitor the cluster, or want to see it in a browser",
 	"http-names":       "Prometheus or a browser gets HTTP status 421, because it asks for a name with a domain, or an alias",
 	"log-level":        "you look for a fault",

@@ -44,7 +44,7 @@ func bundleSettings(path string) (string, error) {
 
 func shownValue(line conf.Line) (value string, known bool) {
 	switch {
-	case line.Err != nil:
+	case line.Err != nil, !conf.IsSecret(line.Name) && conf.MayHaveURL(line.Value):
 		return "", false
 	case slices.Contains(plainSettings, line.Name):
 		return line.Value, true
@@ -54,6 +54,8 @@ func shownValue(line conf.Line) (value string, known bool) {
 		return destinationNames(conf.SplitDestinations(line.Value), ""), true
 	case line.Name == conf.HeartbeatSetting:
 		return destinationNames(nil, line.Value), true
+	case line.Name == conf.NotifyProxySetting:
+		return conf.ProxyName(line.Value), true
 	}
 	return "", false
 }

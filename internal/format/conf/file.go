@@ -59,17 +59,25 @@ func parseLine(line string) (name, value string, err error) {
 		return "", "", nil
 	}
 	i := strings.IndexAny(line, "=:")
+	lacksName := i < 0 || strings.ContainsAny(line[:i], "./")
+	if lacksName && MayHaveURL(line) {
+		return "", "", errors.New("the line is not SETTING = VALUE")
+	}
 	if i < 0 {
 		line, _, _ = strings.Cut(line, "#")
 		return "", "", fmt.Errorf("%q is not SETTING = VALUE", strings.TrimSpace(line))
 	}
 	name = strings.TrimPrefix(input.Key(line[:i]), "--")
-	value, err = parseValue(strings.TrimSpace(line[i+1:]))
+	value, err = parseValue(name, strings.TrimSpace(line[i+1:]))
 	return name, value, err
 }
 
-// parseValue removes quotes and a comment. # belongs to a value only inside quotes.
-func parseValue(s string) (string, error) {
+// separateComment matches a comment that does not begin inside a word.
+var separateComment = input.Pattern(`(^|\s)#.*`)
+
+// parseValue removes quotes and a comment from the value of a setting. # belongs to a value inside quotes, and inside a
+// word that can be a URL.
+func parseValue(name, s string) (string, error) {
 	for _, quote := range []string{`"`, `'`} {
 		if !strings.HasPrefix(s, quote) {
 			continue
@@ -80,6 +88,9 @@ func parseValue(s string) (string, error) {
 			return "", errors.New("the quotes do not enclose the value") // which can be a secret
 		}
 		return strings.TrimSpace(value), nil
+	}
+	if IsSecret(name) {
+		return strings.TrimSpace(separateComment().ReplaceAllString(s, "")), nil
 	}
 	s, _, _ = strings.Cut(s, "#")
 	return strings.TrimSpace(s), nil

@@ -26,6 +26,7 @@ const (
 	NotifySetting      = "notify"
 	HeartbeatSetting   = "notify-heartbeat"
 	NotifyDelaySetting = "notify-delay"
+	NotifyProxySetting = "notify-proxy"
 )
 
 // DefaultNotifyDelay is how long a problem has to last before it is announced.
@@ -35,7 +36,15 @@ const DefaultNotifyDelay = time.Minute
 const maxDestinations = 16
 
 // IsSecret reports whether the value of a setting or of an option can contain a URL, and so must not be shown.
-func IsSecret(name string) bool { return name == NotifySetting || name == HeartbeatSetting }
+func IsSecret(name string) bool {
+	return name == NotifySetting || name == HeartbeatSetting || name == NotifyProxySetting
+}
+
+// looseURL matches a URL, also one that lacks its scheme.
+var looseURL = input.Pattern(`://|(^|[\s"'@])[\w-]+(\.[\w-]+)+(:\d+)?/`)
+
+// MayHaveURL reports whether a text can contain a URL that was put in the wrong place. An error must not quote it.
+func MayHaveURL(text string) bool { return looseURL().MatchString(text) }
 
 // DestinationKind tells how a destination is reached.
 type DestinationKind string
@@ -63,12 +72,22 @@ var mailAddress = input.Pattern(`^[A-Za-z0-9_][A-Za-z0-9._+=%'-]{0,63}(@[A-Za-z0
 // maxWord bounds the length of a destination.
 const maxWord = 2048
 
+// errHash refuses a #, because a client does not send what follows it in a URL.
+var errHash = errors.New("contains #: write %23 in a URL, and put a blank before a comment")
+
+// separatingSemicolon matches a semicolon that was meant to end a destination.
+var separatingSemicolon = input.Pattern(`;($|mailto:|https?://|/)`)
+
 func parse(word string) (DestinationKind, error) {
 	switch {
 	case len(word) > maxWord:
 		return "", fmt.Errorf("is longer than %d bytes", maxWord)
+	case strings.Contains(word, "#"):
+		return "", errHash
 	case strings.ContainsFunc(word, isForbidden):
-		return "", errors.New("contains a blank, a control character, a double quote or #")
+		return "", errors.New("contains a blank, a control character or a double quote")
+	case separatingSemicolon().MatchString(word):
+		return "", errors.New("has a semicolon after it: separate destinations with blanks, and write %3B in a URL")
 	case strings.HasPrefix(word, mailPrefix):
 		if !mailAddress().MatchString(strings.TrimPrefix(word, mailPrefix)) {
 			return "", errors.New("is not one mail address, like mailto:ops@example.org")
@@ -86,7 +105,7 @@ func parse(word string) (DestinationKind, error) {
 
 // isForbidden matches what a line of the settings file cannot hold.
 func isForbidden(r rune) bool {
-	return !unicode.IsPrint(r) || r == unicode.ReplacementChar || strings.ContainsRune(` "#`, r)
+	return !unicode.IsPrint(r) || r == unicode.ReplacementChar || strings.ContainsRune(` "`, r)
 }
 
 // ParseDestinations reads the words of the setting notify, and the heartbeat URL unless that is empty. It drops repetitions.
@@ -107,7 +126,11 @@ func ParseDestinations(words []string, heartbeat string) (list []Destination, er
 	if heartbeat == "" {
 		return list, nil
 	}
-	if kind, _ := parse(heartbeat); kind != Webhook {
+	kind, err := parse(heartbeat)
+	if errors.Is(err, errHash) {
+		return nil, fmt.Errorf("the heartbeat %w", err)
+	}
+	if kind != Webhook {
 		return nil, errors.New("the heartbeat is not one HTTP or HTTPS URL")
 	}
 	return append(list, newDestination(Heartbeat, heartbeat)), nil
