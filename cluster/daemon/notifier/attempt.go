@@ -3,11 +3,13 @@ package notifier
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"mars/cluster/model/message"
 	"mars/internal/format/conf"
 	"mars/internal/format/schema"
+	"mars/internal/sys/lists"
 	"mars/internal/sys/logkey"
 )
 
@@ -15,6 +17,8 @@ const (
 	attemptTimeout = 15 * time.Second
 	killTimeout    = 5 * time.Second // after that
 )
+
+var errUnkillable = errors.New("it hangs, and cannot be killed")
 
 // result is the end of an attempt.
 type result struct {
@@ -25,7 +29,7 @@ type result struct {
 	err     error
 }
 
-// startAttempts delivers the oldest message of each outbox. A node that is no longer the sender goes on with its queue
+// startAttempts delivers the next message of each outbox. A node that is no longer the sender goes on with its queue
 // until another node has delivered something.
 func (n *Notifier) startAttempts(ctx context.Context) {
 	for _, o := range n.outboxes {
@@ -34,11 +38,25 @@ func (n *Notifier) startAttempts(ctx context.Context) {
 		case len(o.Queue) > 0:
 			o.busy = true
 			go n.attempt(ctx, n.webClient(), result{outbox: o, message: o.next()})
-		case o.to.Kind == conf.Heartbeat && o.needsObserver() && n.observer != nil && n.observer.watch.AllIsWell(o.to.ID):
+		case o.to.Kind == conf.Heartbeat && n.sendsHeartbeat(o):
 			o.busy = true
 			go n.attempt(ctx, n.webClient(), result{outbox: o})
 		}
 	}
+}
+
+// sendsHeartbeat reports whether this node can say that all is well. A node whose heartbeat fails goes on, because only a
+// further request can end that warning. A long delay does not prolong the wait after a start, which a monitor would notice.
+func (n *Notifier) sendsHeartbeat(o *outbox) bool {
+	hasTurn := o.sends || o.Error != ""
+	if !hasTurn || n.watched() < n.pingInterval() {
+		return false
+	}
+	known := o.knownOutages()
+	for _, other := range n.outboxes { // an outage that a message has announced needs no pause
+		known = append(known, lists.Filter(slices.Concat(other.Outages, other.shared), func(r schema.Outage) bool { return r.Told })...)
+	}
+	return n.observer.watch.AllIsWell(o.to.ID) && !n.observer.watch.PausesHeartbeat(known)
 }
 
 func (n *Notifier) webClient() webClient { return webClient{proxy: n.Proxy, transport: n.Transport} }
@@ -52,7 +70,7 @@ func (n *Notifier) attempt(ctx context.Context, web webClient, r result) {
 	if r.outbox.calls.DoContext(ctx, attemptTimeout+killTimeout, send) {
 		r = ended
 	} else {
-		r.err = errors.New("it hangs, and cannot be killed")
+		r.err = errUnkillable
 	}
 	if ctx.Err() != nil {
 		return
@@ -72,8 +90,9 @@ func (n *Notifier) finish(r result) {
 	o.busy = false
 	switch {
 	case r.err != nil:
+		before := o.failures
 		o.failed(r.err)
-		if o.failures == 1 || o.failures == failureLimit {
+		if o.failures > before && (o.failures == 1 || o.failures == failureLimit) {
 			n.Log.Warn("a notification has failed, and will be repeated", "destination", o.to.String(), logkey.Err, r.err)
 		}
 	case r.message == nil:

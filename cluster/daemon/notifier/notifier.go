@@ -54,7 +54,7 @@ type Config struct {
 	Transport http.RoundTripper // replaces the network in a simulation; nil otherwise
 }
 
-// Notifier watches the cluster while its node is a sender, and delivers messages.
+// Notifier watches the cluster, and delivers messages while its node is the sender.
 type Notifier struct {
 	pending atomic.Pointer[Settings] // not applied yet
 	changed chan struct{}
@@ -66,7 +66,7 @@ type Notifier struct {
 	outboxes    map[string]*outbox // by ID
 	results     chan result
 	electedAt   time.Time
-	observer    *observer // nil while this node has no need to watch
+	observer    *observer // nil while this node only listens
 	testToken   string    // of the last notify-test
 	testedAt    time.Time
 	cannotWrite bool
@@ -172,7 +172,7 @@ func (n *Notifier) store() {
 			o.unsaved = err != nil
 			failure = cmp.Or(failure, err)
 		}
-		if path, text := o.link(n.Node); !n.isPublished(path, text) {
+		if path, text := o.link(n.Node, n.warmup()); !n.isPublished(path, text) {
 			failure = cmp.Or(failure, n.Tree.Set(path, text))
 		}
 	}

@@ -26,9 +26,11 @@ const maxFailovers = 5000
 type observer struct {
 	Config
 	Settings
-	started time.Time // when the node began to listen to its peers
-	watch   *watch
-	waiting bool // for a message to become due; look resets it
+	started   time.Time // when the node began to listen to its peers
+	begun     time.Time // when it began to watch
+	watch     *watch
+	waiting   bool // for a message to become due; look resets it
+	measuring bool // the length of an outage, which needs a look each second
 
 	events      *eventlog.Follower
 	failovers   []SeenFailover
@@ -44,7 +46,7 @@ type observer struct {
 
 func newObserver(cfg Config, s Settings, started time.Time) *observer {
 	events := eventlog.At(cfg.FS, cfg.Tree.Root(), cfg.Node).Follow(eventlog.Filter{Kinds: []eventlog.Kind{eventlog.Failover}})
-	return &observer{Config: cfg, Settings: s, started: started, watch: newWatch(cfg.Node, s.Delay), events: events, urgent: true}
+	return &observer{Config: cfg, Settings: s, started: started, begun: time.Now(), watch: newWatch(cfg.Node, s.Delay), events: events, urgent: true}
 }
 
 // look reports whether it has made a new observation.
@@ -55,13 +57,14 @@ func (o *observer) look(c *status.Context) bool {
 		return false
 	}
 	o.lookedAt = time.Now()
-	o.waiting = false
 	o.changed = false
 	o.urgent = false
 	c = o.Status() // after noteChanges, so that no change is missed
 	resources := lists.Filter(status.Resources(c.Tree), func(res string) bool { return status.Exists(c.Tree, res) })
-	o.watch.Observe(Observation{Now: time.Since(o.started), Time: o.Now(), Cluster: schema.UUID.Get(c.Tree),
+	o.watch.Observe(Observation{Now: time.Since(o.started), Time: o.Now(), Stamp: c.Now.Time(), Cluster: schema.UUID.Get(c.Tree),
 		Summary: c.Summary(resources), OutcomeOf: c.OutcomeOf, Failovers: o.failovers})
+	o.measuring = o.watch.MayEndSoon()
+	o.waiting = o.measuring || o.watch.HasNewSpell()
 	o.cost = time.Since(o.lookedAt)
 	return true
 }

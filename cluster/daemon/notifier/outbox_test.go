@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"mars/cluster/model/message"
 	"mars/internal/format/conf"
@@ -95,9 +96,101 @@ func TestLargeLedgerFitsIntoLink(t *testing.T) {
 	for i := range 200 {
 		o.Told.Open[fmt.Sprint("detached host", i)] = schema.ToldProblem{Text: strings.Repeat("x", 100)}
 	}
-	_, text := o.link("a")
-	_, again := o.link("a")
+	_, text := o.link("a", "")
+	_, again := o.link("a", "")
 	if len(text) >= symlinktree.MaxValue || text != again || !strings.Contains(text, "last-failover") || len(o.Told.Open) != 200 {
 		t.Errorf("%d bytes: %s", len(text), text)
+	}
+}
+
+// attempts lets a destination answer until the outbox pauses, and returns the accepted texts.
+func attempts(o *outbox, answer func(*message.Notice) error) (accepted []string) {
+	o.retryAt = time.Time{}
+	for len(o.Queue) > 0 && o.retryAt.IsZero() {
+		m := o.next()
+		if err := answer(m); err != nil {
+			o.failed(err)
+			continue
+		}
+		accepted = append(accepted, m.Text)
+		o.succeeded()
+		o.delivered(m.ID)
+	}
+	return accepted
+}
+
+// queueOf returns an outbox with a message for each subject, which is also the key of its problem.
+func queueOf(kind conf.DestinationKind, subjects ...string) *outbox {
+	o := &outbox{to: conf.Destination{Kind: kind}, backoff: Settings{Delay: time.Minute}.backoff()}
+	for _, subject := range subjects {
+		ledger := successor(o.planned(), "a")
+		ledger.Open[subject] = schema.ToldProblem{Text: subject}
+		o.enqueue(&message.Notice{ID: subject, Subject: subject, Text: subject + strings.Repeat(".", 3000)}, ledger)
+	}
+	return o
+}
+
+func TestRefusedMessageBlocksNoLaterOne(t *testing.T) {
+	for _, tt := range []struct {
+		kind   conf.DestinationKind
+		err    error
+		rounds int // until the later message arrives; 0: it waits
+	}{
+		{conf.Webhook, statusError{code: 400}, 1},
+		{conf.Webhook, statusError{code: 500}, failureLimit + 1},
+		{conf.Program, errors.New("exit status 1"), failureLimit + 1},
+		{conf.Program, errTimeout, 0},
+		{conf.Webhook, statusError{code: 408}, 0},
+		{conf.Webhook, statusError{code: 429}, 0},
+		{conf.Webhook, statusError{code: 503}, 0},
+		{conf.Webhook, statusError{code: 403, ofProxy: true}, 0},
+	} {
+		o := queueOf(tt.kind, "refused", "later")
+		refuseFirst := func(m *message.Notice) error { return map[string]error{"refused": tt.err}[m.ID] }
+		rounds := 0
+		for round := 1; round < 10; round++ {
+			if got := attempts(o, refuseFirst); len(got) == 1 && strings.Contains(got[0], "1 earlier message") {
+				rounds = round
+			}
+		}
+		if _, isTold := o.Told.Open["refused"]; rounds != tt.rounds || isTold {
+			t.Errorf("%s, %v: delivered in round %d, want %d; ledger %+v", tt.kind, tt.err, rounds, tt.rounds, o.Told)
+		}
+	}
+}
+
+func TestLongMessageArrivesInShortForm(t *testing.T) {
+	got := attempts(queueOf(conf.Webhook, "first", "second"), func(m *message.Notice) error {
+		if len(m.Text) > 2000 {
+			return statusError{code: 413}
+		}
+		return nil
+	})
+	if len(got) != 2 || !strings.HasPrefix(got[0], "first\n") || !strings.HasPrefix(got[1], "second\n") {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestRefusalOfAllMessagesLosesNone(t *testing.T) {
+	o := queueOf(conf.Webhook, "first", "second")
+	for range failureLimit {
+		attempts(o, func(*message.Notice) error { return statusError{code: 401} })
+	}
+	if o.Error == "" {
+		t.Error("status does not warn")
+	}
+	if got := attempts(o, func(*message.Notice) error { return nil }); len(got) != 2 || !strings.HasPrefix(got[0], "first...") {
+		t.Errorf("%.20q", got)
+	}
+}
+
+func TestPauseOfServerIsObeyed(t *testing.T) {
+	for pause, warns := range map[time.Duration]bool{30 * time.Second: false, time.Hour: true} {
+		o := queueOf(conf.Webhook, "first")
+		earliest := time.Now().Add(pause)
+		o.failed(statusError{code: 429, retryAfter: pause})
+		if o.retryAt.Before(earliest) || (o.Error != "") != warns {
+			t.Errorf("%v: the next attempt is in %v, error %q", pause, time.Until(o.retryAt), o.Error)
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/schema"
 	"mars/internal/format/wording"
+	"mars/internal/sys/lists"
 )
 
 // Bounds of a message.
@@ -36,7 +37,7 @@ func (w *watch) compose(list []news, before, after schema.Ledger) *message.Notic
 		case message.NoticeDeleted:
 			m.Deleted = append(m.Deleted, deletedText(n, before.Open[n.key]))
 		default:
-			m.Problems = appendNew(m.Problems, w.topics[n.key].problems)
+			m.Problems = appendNew(m.Problems, newestFirst(w.topics[n.key].problems, n.further))
 		}
 	}
 	m.Unknown = w.unknownTexts(after)
@@ -56,6 +57,33 @@ func testMessage(cluster, node string, now time.Time) *message.Notice {
 		ID: fmt.Sprintf("%s-%d-test", node, now.Unix()), Cluster: cluster, Node: node, Time: now.Truncate(time.Second)}
 	m.Text = m.Subject + "\n\nNotifications from this node arrive here.\n\n" + signature(m)
 	return m
+}
+
+// newestFirst puts the problems of the further resources before the others. It names these resources if the text may not.
+func newestFirst(problems []message.Problem, further []string) []message.Problem {
+	var newer, older []message.Problem
+	for _, p := range problems {
+		concerned := lists.Filter(further, func(res string) bool { return slices.Contains(p.Resources, res) })
+		if len(p.Resources) == maxListed { // it can have any
+			concerned = further
+		}
+		if len(concerned) == 0 {
+			older = append(older, p)
+			continue
+		}
+		if len(p.Resources) > maxNamed {
+			p.Text += " (new: " + wording.Names(concerned, maxNamed) + ")"
+		}
+		newer = append(newer, p)
+	}
+	return append(newer, older...)
+}
+
+// shortForm returns a message with little more than its subject, for a destination that has refused the whole.
+func shortForm(m *message.Notice) *message.Notice {
+	short := &message.Notice{Subject: m.Subject, Kind: m.Kind, Level: m.Level, ID: m.ID, Cluster: m.Cluster, Node: m.Node, Time: m.Time}
+	short.Text = m.Subject + "\n\nThe whole message was refused: see marsadm status.\n\n" + signature(m)
+	return short
 }
 
 func appendNew(list, more []message.Problem) []message.Problem {
@@ -78,6 +106,8 @@ func solvedText(n news, told schema.ToldProblem) string {
 	switch {
 	case n.key == nodeKey(outageKind, told.Host):
 		text = told.Host + " is reachable again"
+	case n.key == flappingKey:
+		text = "no further outage after this: " + text
 	case n.cause != "":
 		text += " (" + n.cause + ")"
 	}

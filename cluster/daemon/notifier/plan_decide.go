@@ -27,14 +27,19 @@ type news struct {
 	kind     message.NoticeKind
 	key      string       // of a topic
 	failover SeenFailover // of KindFailover
+	further  []string     // the resources that an announced topic has reached
 	cause    string       // of an end: what was deleted, if anything
 
 	due    time.Duration // it is not announced earlier
 	latest time.Duration // until then it waits for other news
 }
 
-// Decide compares the last observation with what a destination has been told.
-func (w *watch) Decide(to conf.Destination, ledger schema.Ledger) decision {
+// Decide compares the last observation with what a destination has been told. outages has the records of all nodes.
+func (w *watch) Decide(to conf.Destination, ledger schema.Ledger, outages []schema.Outage) decision {
+	return w.withFlapping(outages, ledger).decide(to, ledger)
+}
+
+func (w *watch) decide(to conf.Destination, ledger schema.Ledger) decision {
 	all := slices.Concat(w.newProblems(to, ledger), w.newFailovers(ledger), w.endedProblems(ledger))
 	due := lists.Filter(all, func(n news) bool { return n.due <= w.Now })
 	if len(due) == 0 || w.waitsForMore(all, due) {
@@ -51,6 +56,26 @@ func (w *watch) outageIsNear() bool {
 	limit := time.Duration(status.DefaultLimits().Silent.Warn)*time.Second + w.gatherTime()
 	for _, silence := range w.silence {
 		if 0 < silence && silence < limit {
+			return true
+		}
+	}
+	return false
+}
+
+// MayEndSoon reports whether an outage is so new that it can end before its message. Its length then has to be exact.
+func (w *watch) MayEndSoon() bool {
+	for _, silence := range w.silence {
+		if 0 < silence && silence < time.Minute {
+			return true
+		}
+	}
+	return false
+}
+
+// HasNewSpell reports whether a trouble has not lasted long enough for its message yet.
+func (w *watch) HasNewSpell() bool {
+	for _, s := range w.spells {
+		if w.Now-s.since < w.delay+w.gatherTime() {
 			return true
 		}
 	}
@@ -77,19 +102,21 @@ func (w *watch) withRelated(all, due []news) []news {
 	})
 }
 
-// newProblems returns the problems that are new, worse than announced, or critical for another day.
+// newProblems returns the problems that are new, have a new aspect, or are critical for another day.
 func (w *watch) newProblems(to conf.Destination, ledger schema.Ledger) (list []news) {
 	for _, key := range slices.Sorted(maps.Keys(w.topics)) {
 		t := w.topics[key]
 		told, isTold := ledger.Open[key]
+		untold := lists.Filter(t.aspects(key), func(a aspect) bool { return !t.isTold(a, ledger) })
 		n := news{kind: message.NoticeProblem, key: key}
 		switch {
 		case destinationOf(t) == to.ID && (to.IsURL() || t.host == w.node):
 			continue // it would arrive only when it is no longer true
 		case !isTold:
-			n.due = w.confirmedAt(key)
-		case t.isWorseThan(told):
-			n.due = w.sightings[key].worsened + w.delay
+			n.due = w.confirmedAt(aspect{key: key})
+		case len(untold) > 0:
+			n.due = slices.Min(lists.Map(untold, w.confirmedAt))
+			n.further = furtherResources(untold)
 		case t.critical && w.Time.Sub(time.Unix(told.Time, 0)).Abs() >= reminderInterval:
 			n.kind = message.NoticeReminder
 			n.due = w.Now
@@ -102,9 +129,13 @@ func (w *watch) newProblems(to conf.Destination, ledger schema.Ledger) (list []n
 	return list
 }
 
-// isWorseThan is false for an outage, which becomes critical by its duration alone.
-func (t *topic) isWorseThan(told schema.ToldProblem) bool {
-	return t.critical && !t.outage && (!told.Critical || t.resources > told.Resources)
+func furtherResources(untold []aspect) (resources []string) {
+	for _, a := range untold {
+		if a.resource != "" {
+			resources = append(resources, a.resource)
+		}
+	}
+	return union(resources, nil)
 }
 
 // newFailovers lets a failover wait for the message about the outage that has caused it.
@@ -139,8 +170,11 @@ func (w *watch) endedProblems(ledger schema.Ledger) (list []news) {
 	return list
 }
 
-// maxToldText bounds the text with which the ledger remembers a problem.
-const maxToldText = 160
+// Bounds of what the ledger remembers of a problem.
+const (
+	maxToldText  = 160 // bytes
+	maxToldNames = 300 // resources; beyond that, only their number counts
+)
 
 // record returns the ledger after a message with this news.
 func (w *watch) record(ledger schema.Ledger, list []news) schema.Ledger {
@@ -152,10 +186,25 @@ func (w *watch) record(ledger schema.Ledger, list []news) schema.Ledger {
 		case message.NoticeResolved, message.NoticeDeleted:
 			delete(next.Open, n.key)
 		default:
-			t := w.topics[n.key]
-			next.Open[n.key] = schema.ToldProblem{Host: t.host, Text: clip(t.problems[0].Text, maxToldText),
-				Critical: t.critical, Resources: t.resources, Names: t.resourceNames(), Time: w.Time.Unix()}
+			next.Open[n.key] = w.toldProblem(n.key, ledger.Open[n.key])
 		}
 	}
 	return next
+}
+
+// toldProblem returns the entry of the ledger for a topic. It keeps the earlier resources whose end was not observed.
+func (w *watch) toldProblem(key string, before schema.ToldProblem) schema.ToldProblem {
+	t := w.topics[key]
+	names := union(t.resources, lists.Filter(before.Names, func(res string) bool {
+		_, hasEnded := endKinds[w.outcomeFor(res, key, before).Kind]
+		return !hasEnded
+	}))
+	told := schema.ToldProblem{Host: t.host, Text: clip(t.problems[0].Text, maxToldText), Critical: t.critical,
+		Resources: len(names), Names: names[:min(len(names), maxToldNames)], Worst: t.worst, Time: w.Time.Unix()}
+	for _, resources := range t.worst {
+		if len(resources) > maxToldNames {
+			told.Worst = nil
+		}
+	}
+	return told
 }

@@ -2,6 +2,7 @@ package notifier
 
 import (
 	"maps"
+	"reflect"
 
 	"mars/internal/format/schema"
 )
@@ -64,14 +65,31 @@ func copyOf[V any](from map[string]V) map[string]V {
 	return to
 }
 
+// withoutRefused returns a later ledger without the problems that only refused messages have announced, so that they are
+// news again. before and after are the ledgers around these messages.
+func withoutRefused(later, before, after schema.Ledger) schema.Ledger {
+	later = clone(later)
+	for key, refused := range after.Open {
+		if !reflect.DeepEqual(later.Open[key], refused) {
+			continue
+		}
+		delete(later.Open, key)
+		if known, isOpen := before.Open[key]; isOpen {
+			later.Open[key] = known
+		}
+	}
+	return later
+}
+
 // shorten returns a smaller ledger: first without the names of resources, then without texts, then with fewer problems,
 // then with fewer failovers. A node that continues with it repeats what is missing. ok is false if nothing is left to
 // remove.
 func shorten(ledger schema.Ledger) (shorter schema.Ledger, ok bool) {
 	shorter = clone(ledger)
 	for key, told := range shorter.Open {
-		ok = ok || len(told.Names) > 0
+		ok = ok || len(told.Names) > 0 || len(told.Worst) > 0
 		told.Names = nil
+		told.Worst = nil
 		shorter.Open[key] = told
 	}
 	if ok {

@@ -17,18 +17,6 @@ var endKinds = map[status.OutcomeKind]message.NoticeKind{
 	status.OutcomeDeleted: message.NoticeDeleted,
 }
 
-// resourceNames returns the first resources of a topic for the ledger. The end of an outage does not depend on them.
-func (t *topic) resourceNames() (names []string) {
-	if t.outage {
-		return nil
-	}
-	for _, p := range t.problems {
-		names = append(names, p.Resources...)
-	}
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	return names[:min(len(names), maxListed)]
-}
-
 // outcomeOf returns what has become of an announced problem. It ends only when it has ended for each of its resources.
 // If only some of them were deleted, it is solved, and the cause names them.
 func (w *watch) outcomeOf(key string, told schema.ToldProblem) status.Outcome {
@@ -38,16 +26,14 @@ func (w *watch) outcomeOf(key string, told schema.ToldProblem) status.Outcome {
 	if key == nodeKey(outageKind, told.Host) {
 		return w.outcomeOfOutage(told.Host)
 	}
-	condition, _, _ := strings.Cut(key, " ")
-	age := w.Time.Sub(time.Unix(told.Time, 0))
-	ofNode := w.OutcomeOf("", told.Host, condition, age)
+	ofNode := w.outcomeFor("", key, told)
 	if ofNode.Kind == status.OutcomeDeleted {
 		return ofNode
 	}
 	var deleted []string
 	var deletion status.Outcome
 	for _, resource := range w.possibleResources(told) {
-		switch outcome := w.OutcomeOf(resource, told.Host, condition, age); {
+		switch outcome := w.outcomeFor(resource, key, told); {
 		case outcome.Kind == status.OutcomeLasts, outcome.Kind == status.OutcomeUnknown:
 			return outcome
 		case outcome.Kind == status.OutcomeDeleted && slices.Contains(told.Names, resource):
@@ -64,11 +50,16 @@ func (w *watch) outcomeOf(key string, told schema.ToldProblem) status.Outcome {
 	return status.Outcome{Kind: status.OutcomeSolved, Cause: "for " + wording.Names(deleted, maxNamed) + " only because " + deletion.Cause}
 }
 
+// outcomeFor returns what has become of an announced problem for one resource, or for its node if that is empty.
+func (w *watch) outcomeFor(resource, key string, told schema.ToldProblem) status.Outcome {
+	condition, _, _ := strings.Cut(key, " ")
+	return w.OutcomeOf(resource, told.Host, condition, w.Time.Sub(time.Unix(told.Time, 0)))
+}
+
 // possibleResources returns the resources of an announced problem. If the ledger may lack some, that can be any.
 func (w *watch) possibleResources(told schema.ToldProblem) []string {
 	names := slices.Clone(told.Names)
-	lacksAll := len(names) == 0 && told.Resources > 0
-	if lacksAll || len(names) == maxListed {
+	if len(names) < told.Resources {
 		for _, r := range w.Summary.Resources {
 			names = append(names, r.Resource)
 		}

@@ -21,7 +21,7 @@ func outcomes(byResource map[string]status.Outcome) fact {
 // afterProblem announces a problem of r0 and r1, and returns the next message when status does not find it any more.
 func afterProblem(t *testing.T, edit func(*schema.ToldProblem), facts ...fact) *message.Notice {
 	w := confirmed(problem(0, never, status.Critical, "split-brain", "b", "r0", "r1"))
-	ledger := w.Decide(webhook, schema.Ledger{}).Ledger
+	ledger := w.Decide(webhook, schema.Ledger{}, nil).Ledger
 	told, isTold := ledger.Open["split-brain b"]
 	if !isTold {
 		t.Fatalf("the problem was not announced: %+v", ledger)
@@ -30,7 +30,7 @@ func afterProblem(t *testing.T, edit func(*schema.ToldProblem), facts ...fact) *
 	ledger.Open["split-brain b"] = told
 	for at := 2 * time.Minute; at < 10*time.Minute; at += look {
 		w.Observe(observe(at, facts))
-		if m := w.Decide(webhook, ledger).Message; m != nil {
+		if m := w.Decide(webhook, ledger, nil).Message; m != nil {
 			return m
 		}
 	}
@@ -84,9 +84,9 @@ func TestCodeMutants(t *testing.T) {
 	mutants.Check(t, mutants.Group{
 		Run: "TestProblemEndsOnlyForAllItsResources$|TestLedgerWithoutNames$",
 		Mutants: []mutants.Mutant{
-			{Name: "the first resource stands for all", In: "notifier.topic.resourceNames", Old: "maxListed", New: "1"},
+			{Name: "the first resource stands for all", In: "notifier.watch.outcomeOf", Old: "w.possibleResources(told)", New: "OLD[:1]"},
 			{Name: "a deleted problem is resolved", In: "notifier.watch.outcomeOf", Old: "return deletion", New: "return ofNode"},
-			{Name: "a problem without names has no resources", In: "notifier.watch.possibleResources", Old: "told.Resources > 0", New: "false"},
+			{Name: "a problem without names has no resources", In: "notifier.watch.possibleResources", Old: "len(names) < told.Resources", New: "false"},
 		},
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"mars/cluster/status"
 	"mars/internal/format/redact"
 	"mars/internal/format/wording"
+	"mars/internal/sys/lists"
 )
 
 // topic is what one message begins and another ends: the outage of a node, or a condition of a host.
@@ -17,8 +18,9 @@ type topic struct {
 	host      string
 	problems  []message.Problem
 	critical  bool
-	resources int
-	slow      bool // it is announced only after a longer delay
+	resources []string            // sorted; an outage has none, because a further copy on a dead node is no news
+	worst     map[string][]string // its critical conditions, with the resources that they stop
+	slow      bool                // it is announced only after a longer delay
 
 	outage      bool
 	silence     time.Duration // of an outage
@@ -38,6 +40,7 @@ type situation struct {
 	topics   map[string]*topic // by key
 	expected map[string]bool   // the keys of problems that are no topic, but are not over either
 	silence  map[string]time.Duration
+	primary  map[string]string // the designated one, by resource
 	notes    []message.Problem // incidents that are no problem, and advise the next step
 
 	drained []string // nodes that may be off
@@ -46,11 +49,14 @@ type situation struct {
 
 func newSituation(sum *status.Summary) *situation {
 	s := &situation{topics: make(map[string]*topic), expected: make(map[string]bool),
-		silence: make(map[string]time.Duration)}
+		silence: make(map[string]time.Duration), primary: make(map[string]string)}
 	for _, n := range sum.Nodes {
 		s.addNode(n)
 	}
 	for _, r := range sum.Resources {
+		if r.Primary != nil {
+			s.primary[r.Resource] = *r.Primary
+		}
 		if slices.ContainsFunc(r.Members, s.isExcused) {
 			s.excused = append(s.excused, r.Resource)
 		}
@@ -100,8 +106,13 @@ func (s *situation) addIncident(p status.FoldedProblem) {
 		}
 		return
 	}
+	if len(in.Down) > 0 { // status needs half a minute for that, which a short delay does not wait for
+		problem.Level = status.Critical.String()
+	}
 	for _, node := range in.Nodes {
-		s.addNodeTopic(in.Kind, node, problem).incident = in.Kind
+		t := s.addNodeTopic(in.Kind, node, problem)
+		t.incident = in.Kind
+		t.addWorst(problem.Level, in.Kind, lists.Filter(in.Down, func(res string) bool { return s.primary[res] == node }))
 	}
 }
 
@@ -119,7 +130,10 @@ func (s *situation) addProblem(p status.FoldedProblem) {
 		s.expected[key] = true
 		return
 	case p.SilentNode != "":
-		s.addNodeTopic(outageKind, p.SilentNode, describe(p))
+		t := s.addNodeTopic(outageKind, p.SilentNode, describe(p))
+		for _, part := range partsOf(p) {
+			t.addWorst(part.Level, part.Condition, part.Resources)
+		}
 		return
 	}
 	destination := ""
@@ -128,9 +142,29 @@ func (s *situation) addProblem(p status.FoldedProblem) {
 		destination = p.Link
 	}
 	t := s.add(key, p.Host, describe(p))
-	t.resources += len(p.Resources)
+	t.resources = union(t.resources, p.Resources)
+	t.addWorst(p.Level, p.Condition, p.Resources)
 	t.slow = status.PassingLag.Has(p.Condition) || status.PassingShortage.Has(p.Condition)
 	t.destination = destination
+}
+
+// partsOf returns the problems of status that a folded one stands for.
+func partsOf(p status.FoldedProblem) []status.Problem {
+	if len(p.Parts) == 0 {
+		return []status.Problem{p.Problem}
+	}
+	return p.Parts
+}
+
+// addWorst notes the resources of a condition, unless that is only a warning.
+func (t *topic) addWorst(level, condition string, resources []string) {
+	if level != status.Warning.String() {
+		t.worst[condition] = union(t.worst[condition], resources)
+	}
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
 func (s *situation) isExpected(p status.Problem) bool {
@@ -143,7 +177,7 @@ func (s *situation) isExpected(p status.Problem) bool {
 func (s *situation) add(key, host string, problem message.Problem) *topic {
 	t := s.topics[key]
 	if t == nil {
-		t = &topic{host: host}
+		t = &topic{host: host, worst: make(map[string][]string)}
 		s.topics[key] = t
 	}
 	t.problems = append(t.problems, problem)

@@ -26,6 +26,7 @@ type SeenFailover struct {
 type Observation struct {
 	Now       time.Duration // since this node began to listen to its peers, by the monotonic clock
 	Time      time.Time     // by the wall clock
+	Stamp     time.Time     // by the clock of the tree, on which the nodes agree
 	Cluster   string
 	Summary   *status.Summary
 	OutcomeOf status.OutcomeFunc // of the problems that Summary does not have any more
@@ -39,23 +40,16 @@ type watch struct {
 
 	Observation // the last one
 	*situation
-	begun     time.Duration // the first observation
-	sightings map[string]*sighting
+	begun     time.Duration       // the first observation
+	sightings map[string]sighting // by the ID of an aspect
+	spells    map[trouble]spell
 	failovers map[string]time.Duration // when each was first seen, by node and ID
 	gone      map[string]time.Duration // when each announced topic was first missed
 }
 
-// sighting is the history of a topic.
-type sighting struct {
-	first, last time.Duration
-	worsened    time.Duration // when it last became critical, or reached further resources
-	critical    bool
-	resources   int
-}
-
 // newWatch returns a watch for a node. delay is how long a problem has to last.
 func newWatch(node string, delay time.Duration) *watch {
-	return &watch{node: node, delay: delay, sightings: make(map[string]*sighting), gone: make(map[string]time.Duration)}
+	return &watch{node: node, delay: delay, sightings: make(map[string]sighting), gone: make(map[string]time.Duration)}
 }
 
 // The times, which all follow from the delay. With its default, an outage is announced after 60 to 80 s.
@@ -73,16 +67,11 @@ func (w *watch) Observe(o Observation) {
 	previous := w.Now
 	w.Observation = o
 	w.situation = newSituation(o.Summary)
-	for key, t := range w.topics {
-		s := w.sightings[key]
-		if s == nil || (s.last < previous && o.Now-s.last > w.maxGap()) {
-			s = &sighting{first: o.Now}
-			w.sightings[key] = s
-		}
-		s.note(t, o.Now)
+	w.noteSightings(previous)
+	w.noteSpells(previous)
+	for key := range w.topics {
 		delete(w.gone, key)
 	}
-	maps.DeleteFunc(w.sightings, func(_ string, s *sighting) bool { return o.Now-s.last > w.slowDelay() })
 	maps.DeleteFunc(w.gone, func(_ string, since time.Duration) bool { return previous-since > 2*w.delay })
 
 	seen := make(map[string]time.Duration, len(o.Failovers))
@@ -98,34 +87,11 @@ func (w *watch) Observe(o Observation) {
 
 func (f SeenFailover) key() string { return f.Node + " " + f.ID }
 
-func (s *sighting) note(t *topic, now time.Duration) {
-	if t.outage {
-		s.first = min(s.first, silentSince(now, t.silence))
-	}
-	if t.critical && (!s.critical || t.resources > s.resources) {
-		s.worsened = now
-	}
-	s.last = now
-	s.critical = t.critical
-	s.resources = t.resources
-}
-
-// silentSince does not count the time before this node has listened, as after a power failure of the whole cluster.
-func silentSince(now, silence time.Duration) time.Duration { return max(0, now-silence) }
-
-// confirmedAt returns when a topic has lasted long enough.
-func (w *watch) confirmedAt(key string) time.Duration {
-	if w.topics[key].slow {
-		return w.sightings[key].first + w.slowDelay()
-	}
-	return w.sightings[key].first + w.delay
-}
-
 // AllIsWell reports whether no problem has lasted long enough for a message. The failure of the destination with this
 // ID does not count.
 func (w *watch) AllIsWell(id string) bool {
 	for key, t := range w.topics {
-		if destinationOf(t) != id && w.confirmedAt(key) <= w.Now {
+		if destinationOf(t) != id && w.confirmedAt(aspect{key: key}) <= w.Now {
 			return false
 		}
 	}

@@ -17,6 +17,28 @@ type NotifierState struct {
 	Name   string `json:"name"`            // never a URL
 	Error  string `json:"error,omitempty"` // why the node cannot deliver; never the output of a program or a server
 	Ledger Ledger `json:"ledger,omitzero"`
+
+	Warmup  Warmup   `json:"warmup,omitempty"`  // since version 0.8
+	Outages []Outage `json:"outages,omitempty"` // the recent ones that the node has seen; since version 0.8
+}
+
+// Warmup tells how far a node has come after its start. It is empty when the node has watched for the delay.
+type Warmup string
+
+// The stages after a start.
+const (
+	Listening Warmup = "listening" // it learns the state of the others, and sends nothing
+	Watching  Warmup = "watching"  // it has watched for less than the delay
+)
+
+// Outage is a period in which resources were down, or had another critical condition.
+type Outage struct {
+	Condition string   `json:"condition"`
+	Resources []string `json:"resources"`
+	From      int64    `json:"from"` // by the clock of the tree, in milliseconds since 1970
+	To        int64    `json:"to"`
+	// Told makes it a marker: the destination knows of the outages that have begun before To.
+	Told bool `json:"told,omitempty"`
 }
 
 // Ledger records what a destination has been told, so that another node can continue without repeating it.
@@ -39,6 +61,8 @@ type ToldProblem struct {
 
 	// Names has the first of its resources, which tell whether its end can be observed; since version 0.8.
 	Names []string `json:"names,omitempty"`
+	// Worst has its critical conditions with their resources. It is empty if they are unknown; since version 0.8.
+	Worst map[string][]string `json:"worst,omitempty"`
 }
 
 // ToldFailover identifies an event.
