@@ -75,26 +75,26 @@ var (
 			"Afterwards run on {lost}: marsadm join-resource {res} {lostdisk}. "+
 			"If the resource was deleted, and a node with outdated cluster metadata has brought it back, "+
 			"run on {lost}: marsadm leave-resource {res}",
-		"marsadm primary {res}", "{best}")
+		"marsadm primary {res}", "{best}", NotServed)
 	condPrimaryReplacedAhead = replicationConditions.add("primary-replaced-ahead", Critical, "",
 		"the primary {lost} was reinstalled or restored, and does not use its disk. "+
 			"{best} lacks {missing} that {lost} had written",
 		"the resource is down. The action adopts the old disk {lostdisk}. "+
 			"If that disk is lost, continue without these writes, on {best}: marsadm pause-fetch {res}; marsadm primary "+
 			"--force {res}",
-		"marsadm primary --force {res}", "{lost}")
+		"marsadm primary --force {res}", "{lost}", NotServed)
 	condPrimaryReplacedBehind = replicationConditions.add("primary-replaced-behind", Critical, "",
 		"the primary {lost} was restored from an older state than that of {best}. "+
 			"{best} lacks {missing} that {lost} had written since",
 		"the resource is down. If only the cluster metadata of {lost} was restored, its disk {lostdisk} may "+
 			"still have these writes, so copy that disk first. The action promotes {best} without them",
-		"marsadm pause-fetch {res}; marsadm primary --force {res}", "{best}")
+		"marsadm pause-fetch {res}; marsadm primary --force {res}", "{best}", NotServed)
 	condPrimaryReplacedAlone = replicationConditions.add("primary-replaced-alone", Critical, "",
 		"the primary {lost} was reinstalled or restored, or a node has brought back outdated cluster metadata, "+
 			"and no other member has a usable copy",
 		"the resource is down. The action adopts the old disk {lostdisk}. "+
 			"If the resource was deleted, run on {lost}: marsadm leave-resource {res}",
-		"marsadm primary --force {res}", "{lost}", lastCopy)
+		"marsadm primary --force {res}", "{lost}", lastCopy, NotServed)
 
 	// Disk
 	condDiskMissing = replicationConditions.add("disk-missing", Critical, "disk",
@@ -111,17 +111,17 @@ var (
 		"the designated primary {lost} cannot use its disk{reason}",
 		"the resource is down. The action promotes {replica}, which has every write of {lost}, or fetches the rest "+
 			"from its log",
-		"marsadm primary {res}", "{replica}")
+		"marsadm primary {res}", "{replica}", NotServed)
 	condPrimaryWithoutDiskAhead = replicationConditions.add("primary-without-disk-ahead", Critical, "",
 		"the designated primary {lost} cannot use its disk{reason}",
 		"the resource is down. {lacks}. To keep these writes, give {lost} its disk {lostdisk} back. "+
 			"The action promotes {replica} without them",
-		forcedFailover, "{replica}")
+		forcedFailover, "{replica}", NotServed)
 	condPrimaryWithoutDiskAlone = replicationConditions.add("primary-without-disk-alone", Critical, "",
 		"the designated primary {lost} cannot use its disk{reason}",
 		"the resource is down, and no other reachable member has a healthy copy. Give {lost} its disk back. "+
 			"The action shows whether the path exists",
-		"ls -l {lostdisk}", "{lost}", lastCopy, withoutSuccessor)
+		"ls -l {lostdisk}", "{lost}", lastCopy, withoutSuccessor, NotServed)
 	condDiskFull = replicationConditions.add("disk-full", Critical, "",
 		"disk {disk} of {host} has no space left in its file system or thin pool",
 		"new writes stay in the log{reserve}. The action shows the free space. "+
@@ -151,12 +151,12 @@ var (
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. "+
 			"Or promote {replica} with the action, and then resync, on {host}: marsadm invalidate {res}",
-		"marsadm primary {res}", "{replica}")
+		"marsadm primary {res}", "{replica}", NotServed)
 	condDiskExchangedLast = replicationConditions.add("disk-exchanged-last", Critical, "disk",
 		"the disk {disk} is not the one that {host} has written: {differ} of {places} sampled places differ",
 		"the resource is down. Give {host} its own disk back. "+
 			"The action continues with this disk instead, and loses the data that differ",
-		"marsadm primary --force {res}", "{host}", lastCopy)
+		"marsadm primary --force {res}", "{host}", lastCopy, NotServed)
 	CondDiskEdited = replicationConditions.add("disk-edited", Critical, "disk",
 		"the disk {disk} of {host} was changed while it was closed, and a scrub has found it different",
 		"marsd does not use the disk. The action overwrites it with the content of the primary, which discards the change",
@@ -186,7 +186,7 @@ var (
 		"split brain: {reason}. {sides}, and no host is designated to be primary",
 		"the resource is down. The action continues with the data of {taker}. "+
 			"Afterwards run on {losers}, which discards {loses}: marsadm invalidate {res}{hint}",
-		forcedFailover, "{taker}")
+		forcedFailover, "{taker}", NotServed)
 	condSplitBrainSilent = replicationConditions.add("split-brain-silent", Warning, "",
 		"{lose} has {loses} that {keep} lacks, and has been unreachable for {age}",
 		"continue with {keep}, and watch for {lose} to return. "+
@@ -219,13 +219,13 @@ var (
 		"the resource is down, and the disk of {host} is unchanged. "+
 			"The action promotes {best}, which has a usable copy{hint}. "+
 			"Afterwards run on {host}: marsadm invalidate {res}",
-		"{command}", "{best}")
+		"{command}", "{best}", NotServed)
 	condLogRefusedLast = replicationConditions.add("log-refused-last", Critical, "disk",
 		"replay on {host} has refused a log: {text}",
 		"the resource is down, and no other member has a usable copy. "+
 			"The action continues with the unchanged disk of {host}, and discards the writes of the refused log and of "+
 			"later ones",
-		forcedFailover, "{host}", lastCopy)
+		forcedFailover, "{host}", lastCopy, NotServed)
 	CondLogMissing = replicationConditions.add("log-missing", Critical, "disk",
 		"{host} lacks the log that replay needs next, at {position}",
 		"{host} gets no new data unless a member still has this log. "+
@@ -235,11 +235,11 @@ var (
 		"the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"the resource is down. If another member has these bytes, promote that member instead. "+
 			"The action promotes {host}, and discards the log after the damage",
-		"marsadm primary --force {res}", "{host}")
+		"marsadm primary --force {res}", "{host}", NotServed)
 	condLogDamagedElsewhere = replicationConditions.add("log-damaged-elsewhere", Critical, "",
 		"the log of {host} is damaged at {position}. {best} has every write that {host} had reported to the cluster",
 		"the resource is down. The action promotes {best}. Afterwards run on {host}: marsadm invalidate {res}",
-		forcedFailover, "{best}")
+		forcedFailover, "{best}", NotServed)
 	CondLogDamaged = replicationConditions.add("log-damaged", Critical, "",
 		"the log of {host} is damaged at {position}, with {bytes} bytes of log after it",
 		"{host} gets no new data from the primary {primary}. The action resyncs its disk",
@@ -255,12 +255,12 @@ var (
 	condReplayDamagedElsewhere = replicationConditions.add("replay-damaged-elsewhere", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}. {best} has the writes after the damage",
 		"the resource is down. The action promotes {best}",
-		"marsadm primary {res}", "{best}")
+		"marsadm primary {res}", "{best}", NotServed)
 	condReplayDamagedPrimary = replicationConditions.add("replay-damaged-primary", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}",
 		"the resource is down. If another member has the writes after the damage, promote that member instead. "+
 			"The action promotes {host}, and discards these writes",
-		forcedFailover, "{host}")
+		forcedFailover, "{host}", NotServed)
 	condReplayDamagedSource = replicationConditions.add("replay-damaged-source", Critical, "disk",
 		"replay stopped on {host} at {position}: {error}. {where}, and {primary} still writes it",
 		"{host} gets no new data. The action begins a new log. Afterwards run on {host}: marsadm invalidate {res}",
@@ -385,7 +385,7 @@ var (
 		"no running node has a complete copy. Members: {members}",
 		"the resource is down until a member with a complete copy returns. "+
 			"The action shows which members are unreachable",
-		"marsadm status {res}", "{host}", tooFewMembers)
+		"marsadm status {res}", "{host}", tooFewMembers, NotServed)
 	CondOldPrimarySilent = replicationConditions.add("old-primary-silent", Warning, "",
 		"the old primary {member} ({addr}) has been unreachable for {age}{reason}",
 		"anything that {member} has written since then is only on its own disk. "+

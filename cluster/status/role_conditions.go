@@ -11,7 +11,7 @@ var (
 	condNoSuchPrimary = roleConditions.add("no-such-primary", Critical, "replication",
 		"the designated primary {primary} is not a member. Members: {members}",
 		"the resource is down, because no node is primary",
-		"marsadm primary {res}", "{last}")
+		"marsadm primary {res}", "{last}", NotServed)
 	condSeveralPrimaries = roleConditions.add("several-primaries", Critical, "", "several hosts are primary: {primaries}",
 		"their data diverge, which leads to a split brain. {other} has to close its device and be demoted",
 		"{command}", "{other}")
@@ -28,16 +28,16 @@ var (
 	condPrimarySyncing = roleConditions.add("primary-syncing", Critical, "replication",
 		"{host} is designated as primary, but its disk is not synced: {left} left",
 		"the resource is down, and {host} has no source from which to sync{hint}",
-		"{command}", "{at}")
+		"{command}", "{at}", NotServed)
 	condPrimaryAwaitsContact = roleConditions.add("primary-awaits-contact", Critical, "replication",
 		"{host} does not serve: it has not heard from {members}, which can have been promoted while it was down",
 		"the resource is down until there is contact. If you know that no other member was promoted, end the wait with the "+
 			"action. It needs consent, because otherwise {host} serves old data, and its writes cause a split brain",
-		"marsadm primary {res}", "{host}")
+		"marsadm primary {res}", "{host}", NotServed)
 	condPrimaryRecovering = roleConditions.add("primary-recovering", Warning, "replication",
 		"{host} is designated as primary, and is not ready yet{reason}",
 		"the resource is down until then",
-		"marsadm wait-resource {res} is-device", "{host}")
+		"marsadm wait-resource {res} is-device", "{host}", NotServed)
 	condStateKept = roleConditions.add("state-kept", Info, "",
 		"{member} keeps a pre-resync snapshot from {age} ago until its resync has finished, which takes {size}",
 		"if no better copy is left, marsadm failover --force {res} on {member} returns to that snapshot",

@@ -61,6 +61,8 @@ const (
 
 	// InProgress is work that marsd completes by itself. Other conditions tell when it stalls.
 	InProgress
+	// NotServed means that the resource is down, for another cause than the mere silence of its primary.
+	NotServed
 	// PassingShortage is expected while a copy of the resource is syncing or switched off for maintenance.
 	PassingShortage
 	// PassingLag is expected while a node catches up after its return, and during a burst of writes.

@@ -40,11 +40,11 @@ var (
 	condVolumesDifferPrimary = volumeConditions.add("volumes-differ-primary", Critical, "",
 		"{member} is designated as primary, but its volumes do not match those of the resource",
 		"the resource is down. {choice}",
-		"{command}", "{at}")
+		"{command}", "{at}", NotServed)
 	condPrimaryLacksVolume = volumeConditions.add("primary-lacks-volume", Critical, "replication",
 		"{host} is designated as primary, but has no copy of {volumes}",
 		"the resource is down. {choice}",
-		"{command}", "{at}")
+		"{command}", "{at}", NotServed)
 	condSizeMissing = volumeConditions.add("size-missing", Critical, "",
 		"the symlink that stores the size of the resource is missing",
 		"no member can open its disk after a restart of marsd",

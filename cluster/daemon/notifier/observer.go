@@ -56,13 +56,14 @@ func (o *observer) look(c *status.Context) bool {
 	if !o.urgent && time.Since(o.lookedAt) < o.pause() {
 		return false
 	}
+	afterStart := o.lookedAt.IsZero() && time.Since(o.started) < 2*o.startGrace()
 	o.lookedAt = time.Now()
 	o.changed = false
 	o.urgent = false
 	c = o.Status() // after noteChanges, so that no change is missed
 	resources := lists.Filter(status.Resources(c.Tree), func(res string) bool { return status.Exists(c.Tree, res) })
-	o.watch.Observe(Observation{Now: time.Since(o.started), Time: o.Now(), Stamp: c.Now.Time(), Cluster: schema.UUID.Get(c.Tree),
-		Summary: c.Summary(resources), OutcomeOf: c.OutcomeOf, Failovers: o.failovers})
+	o.watch.Observe(Observation{Now: time.Since(o.started), Time: o.Now(), Stamp: c.Now.Time(), AfterStart: afterStart,
+		Cluster: schema.UUID.Get(c.Tree), Summary: c.Summary(resources), OutcomeOf: c.OutcomeOf, Failovers: o.failovers})
 	o.measuring = o.watch.MayEndSoon()
 	o.waiting = o.measuring || o.watch.HasNewSpell()
 	o.cost = time.Since(o.lookedAt)

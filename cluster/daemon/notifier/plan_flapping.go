@@ -96,7 +96,8 @@ func (w *watch) getsOwnMessage(tr trouble, e excess) bool {
 		return false
 	}
 	isFirst := e.count == 1 && e.sum < 2*w.delay
-	return isFirst || w.confirmedAt(s.aspect) <= w.Now
+	isConfirmed := w.topics[s.aspect.key] != nil && w.confirmedAt(s.aspect) <= w.Now
+	return isFirst || isConfirmed
 }
 
 // keepsFlapping reports whether an announced resource has had an outage within the window.

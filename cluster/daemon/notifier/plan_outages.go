@@ -37,11 +37,12 @@ func (w *watch) window() time.Duration { return 10 * w.delay }
 func (w *watch) noteSpells(previous time.Duration) {
 	spells := make(map[trouble]spell)
 	for tr, s := range w.spells {
-		if !s.ended {
-			s.until = min(w.Now, previous+w.maxGap())
-			s.ended = true
-			spells[tr] = s
+		if s.ended {
+			continue
 		}
+		s.until = min(w.Now, previous+w.maxGap())
+		s.ended = tr.condition != outageKind || !w.unserved[tr.resource] // status gives a returned primary some seconds
+		spells[tr] = s
 	}
 	for _, key := range slices.Sorted(maps.Keys(w.topics)) {
 		t := w.topics[key]
@@ -157,7 +158,10 @@ func untoldPeriods(records []schema.Outage) map[trouble][]period {
 
 // IsAnnounced returns the test of Record for a destination that gets messages.
 func (w *watch) IsAnnounced(ledger schema.Ledger) func(spell) bool {
-	return func(s spell) bool { return !s.ended && w.topics[s.aspect.key].isTold(s.aspect, ledger) }
+	return func(s spell) bool {
+		t := w.topics[s.aspect.key]
+		return !s.ended && t != nil && t.isTold(s.aspect, ledger)
+	}
 }
 
 // HasPausedHeartbeat is the test of Record for a heartbeat: the spell has stopped it for so long that it was missed.

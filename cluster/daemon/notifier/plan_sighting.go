@@ -86,6 +86,9 @@ func (w *watch) beginOf(t *topic, a aspect) time.Duration {
 	if t.outage && (!a.critical || a.condition == outageKind) {
 		return silentSince(w.Now, t.silence)
 	}
+	if w.AfterStart && t.host == w.node && a.condition == outageKind { // it has not served since its start
+		return 0
+	}
 	return w.Now
 }
 

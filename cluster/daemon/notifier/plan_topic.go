@@ -28,7 +28,7 @@ type topic struct {
 	destination string        // the link of the destination whose failure it is
 }
 
-// outageKind is the kind of the incident of unreachable nodes.
+// outageKind is the kind of the incident of unreachable nodes, and the condition of a resource that is down.
 const outageKind = "down"
 
 func nodeKey(kind, node string) string { return kind + " " + node }
@@ -41,6 +41,7 @@ type situation struct {
 	expected map[string]bool   // the keys of problems that are no topic, but are not over either
 	silence  map[string]time.Duration
 	primary  map[string]string // the designated one, by resource
+	unserved map[string]bool   // the resources with a designated primary, but without a running one
 	notes    []message.Problem // incidents that are no problem, and advise the next step
 
 	drained []string // nodes that may be off
@@ -49,13 +50,14 @@ type situation struct {
 
 func newSituation(sum *status.Summary) *situation {
 	s := &situation{topics: make(map[string]*topic), expected: make(map[string]bool),
-		silence: make(map[string]time.Duration), primary: make(map[string]string)}
+		silence: make(map[string]time.Duration), primary: make(map[string]string), unserved: make(map[string]bool)}
 	for _, n := range sum.Nodes {
 		s.addNode(n)
 	}
 	for _, r := range sum.Resources {
 		if r.Primary != nil {
 			s.primary[r.Resource] = *r.Primary
+			s.unserved[r.Resource] = r.ServingPrimary() == ""
 		}
 		if slices.ContainsFunc(r.Members, s.isExcused) {
 			s.excused = append(s.excused, r.Resource)
@@ -125,6 +127,9 @@ func (s *situation) addNodeTopic(kind, node string, problem message.Problem) *to
 
 func (s *situation) addProblem(p status.FoldedProblem) {
 	key := problemKey(p.Problem)
+	if status.NotServed.Has(p.Condition) {
+		p.Level = status.Critical.String() // for status it can be a warning, because it is mostly brief
+	}
 	switch {
 	case s.isExpected(p.Problem):
 		s.expected[key] = true
@@ -156,8 +161,12 @@ func partsOf(p status.FoldedProblem) []status.Problem {
 	return p.Parts
 }
 
-// addWorst notes the resources of a condition, unless that is only a warning.
+// addWorst notes the resources of a condition, unless that is only a warning. All causes for which a resource is
+// down count as one condition.
 func (t *topic) addWorst(level, condition string, resources []string) {
+	if status.NotServed.Has(condition) {
+		condition = outageKind
+	}
 	if level != status.Warning.String() {
 		t.worst[condition] = union(t.worst[condition], resources)
 	}

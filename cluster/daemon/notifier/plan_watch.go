@@ -24,13 +24,14 @@ type SeenFailover struct {
 
 // Observation is the cluster at one point in time.
 type Observation struct {
-	Now       time.Duration // since this node began to listen to its peers, by the monotonic clock
-	Time      time.Time     // by the wall clock
-	Stamp     time.Time     // by the clock of the tree, on which the nodes agree
-	Cluster   string
-	Summary   *status.Summary
-	OutcomeOf status.OutcomeFunc // of the problems that Summary does not have any more
-	Failovers []SeenFailover     // in the order of their arrival
+	Now        time.Duration // since this node began to listen to its peers, by the monotonic clock
+	Time       time.Time     // by the wall clock
+	Stamp      time.Time     // by the clock of the tree, on which the nodes agree
+	AfterStart bool          // it is the first one, and the node has only listened before
+	Cluster    string
+	Summary    *status.Summary
+	OutcomeOf  status.OutcomeFunc // of the problems that Summary does not have any more
+	Failovers  []SeenFailover     // in the order of their arrival
 }
 
 // watch remembers since when problems and failovers have been seen. One serves all destinations of a node.
