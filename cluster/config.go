@@ -120,6 +120,8 @@ type Config struct {
 	OpenExport func(device.ExportConfig) (export.Exported, error) // instead of an NBD export
 	// instead of the network, for the requests of notifications
 	NotifyTransport http.RoundTripper
+	// instead of the machine, it tells notifications whether a disk exists
+	DiskPresent func(path string) bool
 	// sizes of the parts that resyncs compare and copy; equal on all nodes
 	SyncSizes device.SyncSizes
 	// instead of one of PageCache bytes; it may be smaller than these can be

@@ -25,5 +25,8 @@ func (n *Node) runNotifier(ctx context.Context) {
 func (n *Node) notifierStatus() *status.Context {
 	c := n.eventsStatus("")
 	c.Mounts = sync.OnceValue(c.Mounts)
+	if n.cfg.DiskPresent != nil {
+		c.DiskPresent = n.cfg.DiskPresent
+	}
 	return c.InForce()
 }

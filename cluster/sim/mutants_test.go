@@ -331,6 +331,10 @@ func TestProductMutant(t *testing.T) {
 	if noticePreResyncSnapshotMutant(t) {
 		return
 	}
+	if m, ok := alarmMutants[*productMutant]; ok {
+		noticeInAlarmStory(t, m.story, m.rule)
+		return
+	}
 	if *productMutant == "sent-blocks-stay" {
 		noticeKeptBlocks(t)
 		return

@@ -64,6 +64,8 @@ type world struct {
 	model *model
 	// misfailover replaces marsadm failover.
 	misfailover func(f *failoverRun) bool
+	// configure changes the settings of each marsd; nil: none.
+	configure func(inc *incarnation, c *cluster.Config)
 
 	mu        sync.Mutex
 	trace     []string
@@ -136,6 +138,7 @@ type options struct {
 	failover  func(f *failoverRun) bool // of a mutant
 	script    func(w *world)            // replaces the events
 	model     *model                    // replaces the events and all checks
+	configure func(inc *incarnation, c *cluster.Config)
 	log       io.Writer
 	wrap      func(n *node, fs *crashfs.FS) vfs.FS
 }
@@ -149,6 +152,7 @@ func run(t *testing.T, s *schedule, opt options) (r *result) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{s: s, log: opt.log, wrap: opt.wrap, mutated: opt.handover, hasty: opt.hasty, spoil: opt.spoil, misadvise: opt.misadvise, misfailover: opt.failover, net: faultnet.New(s.seed), begin: time.Now(), ended: make(chan struct{})}
+		w.configure = opt.configure
 		if w.model = opt.model; w.model != nil {
 			w.model.w, w.wrap = w, w.model.wrap
 		}
@@ -416,6 +420,9 @@ func (w *world) start(n *node) {
 		fs = w.wrap(n, n.files())
 	}
 	cfg := w.config(n, inc, fs)
+	if w.configure != nil {
+		w.configure(inc, &cfg)
+	}
 	node, err := cluster.NewNode(cfg)
 	if err != nil {
 		w.violation("start", "node %s: %v", n.name, err)

@@ -9,7 +9,8 @@ import (
 // Product has the mistakes that show only in whole clusters. The simulation and the tests with real programs each build
 // them all at once, and activate one with Select. The names have no spaces.
 var Product = slices.Concat(replicationMutants, preResyncSnapshotMutants, handoverMutants, ageMutants, autoMutants,
-	absenceMutants, crowdMutants, identityMutants, serviceMutants, policyMutants, sectorMutants, lossMutants, StoredData)
+	absenceMutants, crowdMutants, identityMutants, serviceMutants, policyMutants, sectorMutants, lossMutants,
+	alarmMutants, StoredData)
 
 // WriteExact returns the flag that builds the exact simulation. That build always has the mutants of Product, so the tests
 // with and without them share it. The flag names files in dir.
