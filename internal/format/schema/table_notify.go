@@ -3,7 +3,7 @@ package schema
 // Notifications. ID is a digest of a destination; see package conf.
 var (
 	Notifier = ofHostKey("actual-H/notify-ID", jsonType[NotifierState]("JSON object"), marsd, Ours,
-		"H has this destination for [notifications](../operate/NOTIFICATIONS.md): why it fails, and what it has been told; since version 0.7")
+		"H has this destination for [notifications](../operate/NOTIFICATIONS.md): why it fails, what it has been told, and the recent outages; since version 0.7")
 	NotifyRequest = ofHost("local-H/notify-test", text, by("notify-test"), Request,
 		"a token: send a test message to each destination; since version 0.7")
 	NotifyAnswer = ofHostKey("local-H/notify-tested-ID", jsonType[NotifyResult]("JSON object"), marsd, 0,

@@ -5,7 +5,7 @@ var alarmMutants = []Mutant{
 	// Outages do not add up.
 	{Name: "alarm-needs-one-outage", In: "notifier.watch.lastExcess", Old: "range periods[:i+1]", New: "range periods[i:i+1]"},
 	// A node ignores the outages that the others have seen.
-	{Name: "alarm-of-one-witness", In: "notifier.outbox.knownOutages", Old: ", o.shared", New: ""},
+	{Name: "alarm-of-one-witness", In: "notifier.outbox.knownOutages", Old: "o.shared", New: "nil"},
 	// A restart forgets the outages.
 	{Name: "alarm-forgotten", In: "notifier.outbox.load", Old: "o.saved = stored", New: "OLD; o.Outages = nil; o.Lasted = nil"},
 	// A node that never gets past its start counts as a sender.
