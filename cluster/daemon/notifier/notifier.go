@@ -6,6 +6,8 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net/http"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -24,6 +26,7 @@ import (
 type Settings struct {
 	Destinations []conf.Destination
 	Delay        time.Duration // how long a problem has to last
+	Proxy        *url.URL      // nil: that of the environment
 }
 
 // The times that follow from the delay.
@@ -47,9 +50,11 @@ type Config struct {
 	Log    *slog.Logger
 	Now    func() time.Time       // the wall clock
 	Status func() *status.Context // the present state as this node sees it
+
+	Transport http.RoundTripper // replaces the network in a simulation; nil otherwise
 }
 
-// Notifier watches the cluster while its node is a sender, and delivers messages.
+// Notifier watches the cluster, and delivers messages while its node is the sender.
 type Notifier struct {
 	pending atomic.Pointer[Settings] // not applied yet
 	changed chan struct{}
@@ -61,7 +66,7 @@ type Notifier struct {
 	outboxes    map[string]*outbox // by ID
 	results     chan result
 	electedAt   time.Time
-	observer    *observer // nil while this node has no need to watch
+	observer    *observer // nil while this node only listens
 	testToken   string    // of the last notify-test
 	testedAt    time.Time
 	cannotWrite bool
@@ -167,7 +172,7 @@ func (n *Notifier) store() {
 			o.unsaved = err != nil
 			failure = cmp.Or(failure, err)
 		}
-		if path, text := o.link(n.Node); !n.isPublished(path, text) {
+		if path, text := o.link(n.Node, n.warmup()); !n.isPublished(path, text) {
 			failure = cmp.Or(failure, n.Tree.Set(path, text))
 		}
 	}
