@@ -42,7 +42,9 @@ type testNode struct {
 	node   *Node
 	cancel context.CancelFunc
 	ended  chan error
-	logs   *testutil.Log
+
+	flipped bool // a bit of the disk has been changed
+	logs    *testutil.Log
 
 	dial func(ctx context.Context, resource string) (*nbdclient.Client, error)
 }
@@ -188,6 +190,9 @@ func (n *testNode) get(path string) string {
 
 func (n *testNode) start() {
 	n.t.Helper()
+	if n.flipped {
+		n.removeSamples()
+	}
 	node, err := NewNode(n.cfg)
 	if err != nil {
 		n.t.Fatal(err)

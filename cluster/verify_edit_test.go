@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"os"
 	"testing"
 	"time"
@@ -10,14 +9,18 @@ import (
 	"mars/internal/format/schema"
 )
 
-// editImage changes the closed disk of n after its first bytes. It removes the samples, which could refuse the disk by
-// chance.
-func (n *testNode) editImage() {
+// removeSamples keeps marsd from refusing a changed disk by chance: it samples random blocks.
+func (n *testNode) removeSamples() {
 	n.t.Helper()
-	samples := n.cfg.Root + "/" + schema.SamplesFile.Of("r0", n.name).Path
-	if err := os.Remove(samples); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := os.RemoveAll(n.cfg.Root + "/" + schema.SamplesFile.Of("r0", n.name).Path); err != nil {
 		n.t.Fatal(err)
 	}
+}
+
+// editImage changes the closed disk of n after its first bytes, unnoticed by the samples.
+func (n *testNode) editImage() {
+	n.t.Helper()
+	n.removeSamples()
 	n.flip(oldData)
 }
 

@@ -99,6 +99,7 @@ func (v verified) load(n *testNode) (stop func()) {
 // flip changes one bit of the disk, unnoticed by marsd.
 func (n *testNode) flip(off int64) {
 	n.t.Helper()
+	n.flipped = true
 	f, err := os.OpenFile(n.disk, os.O_WRONLY, 0)
 	if err == nil {
 		_, err = f.WriteAt([]byte{'A' ^ 1}, off)
@@ -443,10 +444,6 @@ func TestVerifyRestartAndHandover(t *testing.T) {
 		c.stop()
 		a.stop()
 		a.start()
-		// marsd samples random blocks, and refuses a disk on which one of them has changed.
-		if err := os.RemoveAll(filepath.Join(c.cfg.Root, schema.SamplesFile.Of("r0", "c").Path)); err != nil {
-			t.Fatal(err)
-		}
 		c.start()
 		restarted := time.Now()
 		b.handOver().Close()

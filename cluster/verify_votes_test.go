@@ -123,11 +123,7 @@ func TestEditedPrimaryIsNotReverted(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		v := newVoting(t, nil, "a", "b")
 		a := v.nodes[0]
-		samples := a.node.workers.Get("r0").Path(schema.SamplesFile) // by chance they could refuse the disk
 		a.stop()
-		if err := os.RemoveAll(samples); err != nil {
-			t.Fatal(err)
-		}
 		a.flip(1024) // the superblock
 		a.flip(oldData)
 		a.start()
