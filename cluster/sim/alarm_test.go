@@ -35,9 +35,10 @@ type alarmStep struct {
 
 // repeat returns a step that happens several times, at an interval.
 func (s alarmStep) repeat(count, interval int) (steps []alarmStep) {
-	for range count {
-		steps = append(steps, s)
-		s.at += interval
+	for i := range count {
+		step := s
+		step.at += i * interval
+		steps = append(steps, step)
 	}
 	return steps
 }
