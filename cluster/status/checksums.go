@@ -31,17 +31,18 @@ func checksums(c *Context, members []string) (list []ChecksumReport) {
 	for _, m := range members {
 		share, exists := schema.ChecksumsCovered.Of(c.Resource(), m).Lookup(c.Tree)
 		if exists && buildtag.AllHave(c.Tree, buildtag.Level08, m) { // a downgrade leaves the link
-
 			list = append(list, ChecksumReport{Host: m, Percent: share.Percent, NoSpace: share.NoSpace})
 		}
 	}
 	return list
 }
 
-// findChecksums reports the copies that have no space for their checksums.
+// findChecksums reports the copies that have no space for their checksums. A full file system has a critical
+// condition of its own.
 func findChecksums(x *finder, reports []ChecksumReport) {
 	for _, r := range reports {
-		if r.NoSpace && !x.Silent(r.Host) {
+		isFull := schema.SpaceLevel.Of(r.Host).Get(x.Tree) >= fetchStopLevel
+		if r.NoSpace && !isFull && !x.Silent(r.Host) {
 			x.Add(condChecksumsMissing, schema.ChecksumsCovered.Of(x.Res, r.Host).Path, "member", r.Host)
 		}
 	}

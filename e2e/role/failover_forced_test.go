@@ -274,7 +274,7 @@ func backToKernel(t *testing.T, a, b *rig.Node, image []byte) {
 
 // ours lists names that only this project writes. The original's kernel module replicates links with unknown names and
 // ignores them.
-var ours = []string{"syncsource-", "given-up-", "lineage-", "discarded-"}
+var ours = []string{"syncsource-", "given-up-", "lineage-", "discarded-", "verify", "verified-"}
 
 // foreignNames returns entries in the directory of the resource that neither the original uses nor the list ours has.
 func foreignNames(n *rig.Node) (bad []string) {
