@@ -19,7 +19,7 @@ var (
 	condServiceFailed = serviceConditions.add("service-failed", Critical, "", "the service has failed on {member}: {cause}",
 		"the application is down. Remove the cause first. "+
 			"The action then starts it again, or moves it if you run the action on another member",
-		"marsadm primary {res}", "{member}")
+		"marsadm primary {res}", "{member}", NotServed)
 	condServiceStuck = serviceConditions.add("service-stuck", Critical, "", "the service cannot be stopped on {member}: {cause}",
 		"a handover cannot start it elsewhere. Remove the cause, or reboot that node; marsd keeps trying. "+
 			"Watch for {member} to close its device",
@@ -29,12 +29,12 @@ var (
 		"clients cannot use the application, and marsd waits so as not to interrupt a crash recovery. Look into the "+
 			"log of the application, and restart its unit if it makes no progress. "+
 			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
-		"marsadm view --watch {res}", "{member}")
+		"marsadm view --watch {res}", "{member}", NotServed)
 	condServiceStarting = serviceConditions.add("service-starting", Warning, "",
 		"the service does not run on {member} yet: {cause}",
 		"clients cannot use the application. Watch for the device to be opened; marsadm why {res} shows when the "+
 			"service runs",
-		"marsadm view --watch {res}", "{member}")
+		"marsadm view --watch {res}", "{member}", NotServed)
 	condServicePaused = serviceConditions.add("service-paused", Warning, "", "the service waits on {member}: {cause}",
 		"clients cannot use the application. If a package is being upgraded, let that finish, because it starts the "+
 			"unit again. The action ends the wait",
@@ -44,7 +44,7 @@ var (
 		"clients may be unable to use the application. If the fault lasts, marsd restarts or moves the service, unless "+
 			"the application is only not ready. "+
 			"The action shows only the replication; marsadm why {res} shows when the cause is gone",
-		"marsadm view --watch {res}", "{member}")
+		"marsadm view --watch {res}", "{member}", NotServed)
 	condServiceFull = serviceConditions.add("service-full", Warning, "", "the file system {cause} on {member} is full",
 		"writes of the application can fail, and a failover would not help. Delete files, or raise the size of the "+
 			"volume; marsd then starts a failed service again. "+

@@ -61,7 +61,7 @@ const (
 
 	// InProgress is work that marsd completes by itself. Other conditions tell when it stalls.
 	InProgress
-	// NotServed means that the resource is down, for another cause than the mere silence of its primary.
+	// NotServed means that the resource or its service is down, for another cause than the mere silence of its primary.
 	NotServed
 	// PassingShortage is expected while a copy of the resource is syncing or switched off for maintenance.
 	PassingShortage

@@ -40,7 +40,7 @@ func (w *watch) Decide(to conf.Destination, ledger schema.Ledger, outages []sche
 }
 
 func (w *watch) decide(to conf.Destination, ledger schema.Ledger) decision {
-	all := slices.Concat(w.newProblems(to, ledger), w.newFailovers(ledger), w.endedProblems(ledger))
+	all := slices.Concat(w.newProblems(to, w.withoutRepaired(ledger)), w.newFailovers(ledger), w.endedProblems(ledger))
 	due := lists.Filter(all, func(n news) bool { return n.due <= w.Now })
 	if len(due) == 0 || w.waitsForMore(all, due) {
 		soon := slices.ContainsFunc(all, func(n news) bool { return n.due <= w.Now+w.delay })
@@ -195,10 +195,7 @@ func (w *watch) record(ledger schema.Ledger, list []news) schema.Ledger {
 // toldProblem returns the entry of the ledger for a topic. It keeps the earlier resources whose end was not observed.
 func (w *watch) toldProblem(key string, before schema.ToldProblem) schema.ToldProblem {
 	t := w.topics[key]
-	names := union(t.resources, lists.Filter(before.Names, func(res string) bool {
-		_, hasEnded := endKinds[w.outcomeFor(res, key, before).Kind]
-		return !hasEnded
-	}))
+	names := union(t.resources, lists.Filter(before.Names, func(res string) bool { return !w.hasEndedFor(res, key, before) }))
 	told := schema.ToldProblem{Host: t.host, Text: clip(t.problems[0].Text, maxToldText), Critical: t.critical,
 		Resources: len(names), Names: names[:min(len(names), maxToldNames)], Worst: t.worst, Time: w.Time.Unix()}
 	for _, resources := range t.worst {

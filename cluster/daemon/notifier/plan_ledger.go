@@ -65,20 +65,26 @@ func copyOf[V any](from map[string]V) map[string]V {
 	return to
 }
 
-// withoutRefused returns a later ledger without the problems that only refused messages have announced, so that they are
-// news again. before and after are the ledgers around these messages.
+// withoutRefused returns a later ledger without the problems and failovers that only refused messages have announced, so
+// that they are news again. before and after are the ledgers around these messages.
 func withoutRefused(later, before, after schema.Ledger) schema.Ledger {
 	later = clone(later)
-	for key, refused := range after.Open {
-		if !reflect.DeepEqual(later.Open[key], refused) {
+	revert(later.Open, before.Open, after.Open)
+	revert(later.Failovers, before.Failovers, after.Failovers)
+	return later
+}
+
+// revert undoes in later each entry that has not changed since after.
+func revert[V any](later, before, after map[string]V) {
+	for key, refused := range after {
+		if !reflect.DeepEqual(later[key], refused) {
 			continue
 		}
-		delete(later.Open, key)
-		if known, isOpen := before.Open[key]; isOpen {
-			later.Open[key] = known
+		delete(later, key)
+		if known, existed := before[key]; existed {
+			later[key] = known
 		}
 	}
-	return later
 }
 
 // shorten returns a smaller ledger: first without the names of resources, then without texts, then with fewer problems,

@@ -1,6 +1,7 @@
 package notifier
 
 import (
+	"maps"
 	"reflect"
 	"testing"
 
@@ -50,5 +51,13 @@ func TestSender(t *testing.T) {
 		if got := chooseSender(tt.candidates, tt.last); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
+	}
+}
+
+func TestRefusedFailoverIsNewsAgain(t *testing.T) {
+	before := schema.Ledger{Failovers: map[string]schema.ToldFailover{"b": {ID: "1"}}}
+	after := schema.Ledger{Failovers: map[string]schema.ToldFailover{"b": {ID: "2"}, "c": {ID: "3"}}}
+	if got := withoutRefused(after, before, after).Failovers; !maps.Equal(got, before.Failovers) {
+		t.Errorf("these failovers count as announced: %v", got)
 	}
 }

@@ -158,6 +158,7 @@ func untoldPeriods(records []schema.Outage) map[trouble][]period {
 
 // IsAnnounced returns the test of Record for a destination that gets messages.
 func (w *watch) IsAnnounced(ledger schema.Ledger) func(spell) bool {
+	ledger = w.withoutRepaired(ledger)
 	return func(s spell) bool {
 		t := w.topics[s.aspect.key]
 		return !s.ended && t != nil && t.isTold(s.aspect, ledger)

@@ -44,13 +44,15 @@ type watch struct {
 	begun     time.Duration       // the first observation
 	sightings map[string]sighting // by the ID of an aspect
 	spells    map[trouble]spell
+	repairs   map[repair]absence
 	failovers map[string]time.Duration // when each was first seen, by node and ID
 	gone      map[string]time.Duration // when each announced topic was first missed
 }
 
 // newWatch returns a watch for a node. delay is how long a problem has to last.
 func newWatch(node string, delay time.Duration) *watch {
-	return &watch{node: node, delay: delay, sightings: make(map[string]sighting), gone: make(map[string]time.Duration)}
+	return &watch{node: node, delay: delay, sightings: make(map[string]sighting), gone: make(map[string]time.Duration),
+		repairs: make(map[repair]absence)}
 }
 
 // The times, which all follow from the delay. With its default, an outage is announced after 60 to 80 s.
@@ -73,6 +75,7 @@ func (w *watch) Observe(o Observation) {
 	for key := range w.topics {
 		delete(w.gone, key)
 	}
+	maps.DeleteFunc(w.repairs, func(r repair, _ absence) bool { return w.topics[r.key] == nil })
 	maps.DeleteFunc(w.gone, func(_ string, since time.Duration) bool { return previous-since > 2*w.delay })
 
 	seen := make(map[string]time.Duration, len(o.Failovers))

@@ -43,11 +43,14 @@ func TestExitWithNewMarkerIsNoStop(t *testing.T) {
 	b.must(os.Remove(b.path("units/" + marker)))
 	b.restart()
 	b.write("a.service", "inactive\n")
-	if s := b.look(); s.StoppedUnit != "" || s.Died == "" || s.Prepared {
-		t.Errorf("without a marker: %+v", s)
+	if s := b.look(); s.StoppedUnit != "a.service" || s.Prepared {
+		t.Errorf("an end without a marker: %+v", s)
 	}
+	b.write("a.service", "active\n")
+	b.look()
 	b.write(marker, "inactive\n")
 	b.must(b.Prepare(t.Context(), b.target))
+	b.write("a.service", "inactive\n")
 	if s := b.look(); s.StoppedUnit != "" || s.Died == "" || !s.Prepared {
 		t.Errorf("with a new marker: %+v", s)
 	}

@@ -37,13 +37,20 @@ func markerFile(unit string) systemd.File {
 }
 
 // wasStopped reports whether a stop job has reached a unit since its last start. It asks after the unit was seen to be
-// down, because one answer about two units is not atomic.
-func (m *machine) wasStopped(ctx context.Context, unit string) bool {
+// down, because one answer about two units is not atomic. A unit that has no marker yet gets the benefit of the doubt,
+// because one upgrade of packages can stop it and replace marsd.
+func (m *machine) wasStopped(ctx context.Context, unit string, state systemd.State) bool {
 	ctx, cancel := context.WithTimeout(ctx, markerLimit)
 	defer cancel()
 	marker := markerOf(unit)
 	states, err := m.engine.States(ctx, []string{marker})
-	return err == nil && states[marker].Load == "loaded" && states[marker].Down()
+	if err != nil {
+		return false
+	}
+	if states[marker].Load != "loaded" {
+		return !state.Failed() || state.Terminated()
+	}
+	return states[marker].Down()
 }
 
 // startMarkers serves the units that were started before their markers were installed. Their exit would look like a stop.

@@ -23,7 +23,7 @@ func (m *machine) firstEnded(ctx context.Context, v view) (cause, stoppedUnit st
 		if !state.Ended() && !state.Stopping() {
 			continue
 		}
-		if !state.Stopping() && !known[unit] && !m.wasStopped(ctx, unit) {
+		if !state.Stopping() && !known[unit] && !m.wasStopped(ctx, unit, state) {
 			return describeEnd(unit, state) + m.explainExit(ctx, unit, state), ""
 		}
 		m.stopped[unit] = state.Ended() // a later question to a busy systemd must not end the grace period
