@@ -34,6 +34,8 @@ func TestDrillFindsSettingsOfUnit(t *testing.T) {
 		{"a data directory", "Environment=PGDATA=" + postgresDir + "\n" + server, ownUnit, "settings of " + postgresDir + "/postgresql.conf", true},
 		{"a directory of the node", "Environment=PGDATA=/var/lib/db\n" + server, ownUnit, "/var/lib/db is no data directory", false},
 		{"settings in the command", server + " \\\n -c work_mem=64M", ownUnit, "has settings that the drill cannot use", false},
+		{"another user", "User=nobody\nEnvironment=PGDATA=" + postgresDir + "\n" + server, ownUnit, "the unit runs as nobody", false},
+		{"another program", "ExecStart=/opt/db/postgres -D " + postgresDir, ownUnit, "/opt/db lacks", false},
 		{"a wrapper", "ExecStart=/usr/bin/db", ownUnit, "set POSTGRESQL_CONF", false},
 		{"a named file", "ExecStart=/usr/bin/db", ownUnit + " POSTGRESQL_CONF=" + debianFile, "settings of " + debianFile, true},
 	} {

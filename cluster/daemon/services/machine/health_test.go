@@ -36,7 +36,7 @@ func TestStopJobIsNoDeath(t *testing.T) {
 }
 
 // The previous release has started the units without markers.
-func TestExitWithNewMarkerIsNoStop(t *testing.T) {
+func TestUpgradeInstallsMarker(t *testing.T) {
 	b := newBench(t)
 	b.start()
 	marker := markerOf("a.service")
