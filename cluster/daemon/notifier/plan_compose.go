@@ -107,7 +107,7 @@ func solvedText(n news, told schema.ToldProblem) string {
 	case n.key == nodeKey(outageKind, told.Host):
 		text = told.Host + " is reachable again"
 	case n.key == flappingKey:
-		text = "no further outage after this: " + text
+		text = "the flapping has ended, which began like this: " + text
 	case n.cause != "":
 		text += " (" + n.cause + ")"
 	}

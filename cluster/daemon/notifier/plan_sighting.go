@@ -86,7 +86,7 @@ func (w *watch) beginOf(t *topic, a aspect) time.Duration {
 	if t.outage && (!a.critical || a.condition == outageKind) {
 		return silentSince(w.Now, t.silence)
 	}
-	if w.AfterStart && t.host == w.node && a.condition == outageKind { // it has not served since its start
+	if w.AfterStart && t.host == w.node && w.primary[a.resource] == w.node && a.condition == outageKind { // it has not served since its start
 		return 0
 	}
 	return w.Now

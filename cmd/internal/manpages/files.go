@@ -182,7 +182,7 @@ func daemon(flags *pflag.FlagSet) string {
 			"It needs no root. --keep leaves the cluster running, and --tour shows the commands of the original MARS instead.")
 	p.Section("SIGNALS")
 	p.Item("SIGTERM, SIGINT", "Release the devices, write back to the disks, publish the positions, and exit.")
-	p.Item("SIGHUP", "Read the file of --config again, for --log-rotate-size, --log-level and --verify-rate; "+
+	p.Item("SIGHUP", "Read the file of --config again, for --"+strings.Join(settings.Reloadable, ", --")+"; "+
 		"other settings need a restart or marsd reload.")
 	p.Item("SIGUSR2", "Execute the program that is now installed at the path of marsd, as marsd reload does, with the same options.")
 	p.Section("ENVIRONMENT")

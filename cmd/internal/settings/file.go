@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -39,18 +40,24 @@ func setLine(flags *pflag.FlagSet, l conf.Line) error {
 		return l.Err
 	case f == nil || l.Name == fileFlag:
 		return fmt.Errorf("marsd has no setting %q", l.Name)
+	case !conf.IsSecret(l.Name) && strings.Contains(l.Value, "://"): // a later error would quote it
+		return misplacedURL(l.Name)
 	case !f.Changed:
 		err := f.Value.Set(l.Value)
 		if err != nil && conf.IsSecret(l.Name) {
 			return fmt.Errorf("%s: %w", l.Name, err)
 		}
 		if err != nil && conf.MayHaveURL(l.Value) { // err can quote it
-			return fmt.Errorf("%s takes no URL: that belongs to %s, %s or %s", l.Name,
-				conf.NotifySetting, conf.HeartbeatSetting, conf.NotifyProxySetting)
+			return misplacedURL(l.Name)
 		}
 		if err != nil {
 			return fmt.Errorf("%s = %s: %w", l.Name, l.Value, err)
 		}
 	}
 	return nil
+}
+
+func misplacedURL(setting string) error {
+	return fmt.Errorf("%s takes no URL: that belongs to %s, %s or %s", setting,
+		conf.NotifySetting, conf.HeartbeatSetting, conf.NotifyProxySetting)
 }

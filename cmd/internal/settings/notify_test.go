@@ -23,7 +23,8 @@ func TestWrongLinesHideURLs(t *testing.T) {
 	for _, line := range []string{"notify = htps://h/hidden", `notify = "https://h/hidden`, "notify https://h/hidden",
 		"https://h/hidden", "notfy = https://h/hidden", "notify-heartbeat = https://h/hidden https://h/hidden",
 		"heartbeat = https://h/hidden", "notify-delay = https://h/hidden", "heartbeat = example.h/hidden", "example.h/hidden",
-		"example.h/hidden?a=1", "notify example.h/hidden", "notify-proxy = http://user:h/hidden@proxy"} {
+		"example.h/hidden?a=1", "notify example.h/hidden", "notify-proxy = http://user:h/hidden@proxy",
+		"http://h/hidden", "nbd-dir = http://h/hidden", "nbd-tcp = http://h/hidden"} {
 		if _, err := readNotifyFile(t, line); err == nil || strings.Contains(err.Error(), "h/hidden") {
 			t.Errorf("%s: %v", line, err)
 		}

@@ -59,7 +59,7 @@ func parseLine(line string) (name, value string, err error) {
 		return "", "", nil
 	}
 	i := strings.IndexAny(line, "=:")
-	lacksName := i < 0 || strings.ContainsAny(line[:i], "./")
+	lacksName := i < 0 || strings.ContainsAny(line[:i], "./") || strings.HasPrefix(line[i:], "://")
 	if lacksName && MayHaveURL(line) {
 		return "", "", errors.New("the line is not SETTING = VALUE")
 	}
