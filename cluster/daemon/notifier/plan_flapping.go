@@ -49,7 +49,7 @@ func (w *watch) lastExcess(periods []period, within time.Duration) (e excess, fo
 // heartbeatPause is how long outages stop the heartbeat after their end. The manual lets the monitor wait for five intervals.
 func (w *watch) heartbeatPause() time.Duration { return 6 * min(w.delay, conf.DefaultNotifyDelay) }
 
-// PausesHeartbeat reports whether outages that nobody was told of have recently added up to the delay.
+// PausesHeartbeat reports whether unannounced outages have recently added up to the delay.
 func (w *watch) PausesHeartbeat(known []schema.Outage) bool {
 	for _, periods := range untoldPeriods(known) {
 		if _, found := w.lastExcess(periods, w.heartbeatPause()); found {

@@ -95,7 +95,8 @@ func (w *watch) beginOf(t *topic, a aspect) time.Duration {
 // silentSince does not count the time before this node has listened, as after a power failure of the whole cluster.
 func silentSince(now, silence time.Duration) time.Duration { return max(0, now-silence) }
 
-// confirmedAt returns when an aspect has lasted long enough. Flapping has no sighting, because it is a sum of the past.
+// confirmedAt returns when an aspect has lasted long enough. Flapping is confirmed at once,
+// because its outages have already added up to the delay.
 func (w *watch) confirmedAt(a aspect) time.Duration {
 	s, isSighted := w.sightings[a.id()]
 	if !isSighted {

@@ -37,8 +37,8 @@ func markerFile(unit string) systemd.File {
 }
 
 // wasStopped reports whether a stop job has reached a unit since its last start. It asks after the unit was seen to be
-// down, because one answer about two units is not atomic. A unit that has no marker yet gets the benefit of the doubt,
-// because one upgrade of packages can stop it and replace marsd.
+// down, because one answer about two units is not atomic. A unit that has no marker yet counts as stopped unless it has
+// failed, because one upgrade of packages can stop it and replace marsd.
 func (m *machine) wasStopped(ctx context.Context, unit string, state systemd.State) bool {
 	ctx, cancel := context.WithTimeout(ctx, markerLimit)
 	defer cancel()
