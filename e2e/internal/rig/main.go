@@ -3,10 +3,10 @@
 package rig
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -63,7 +63,7 @@ func leftovers() []string {
 	}
 	loops, _ := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	for _, l := range loops {
-		if b, err := os.ReadFile(l); err == nil && strings.Contains(string(b), WorkPrefix+strconv.Itoa(os.Getpid())+"-") {
+		if b, err := os.ReadFile(l); err == nil && strings.Contains(string(b), ownPrefix) {
 			left = append(left, "loop device "+l+" of "+strings.TrimSpace(string(b)))
 		}
 	}
@@ -72,26 +72,29 @@ func leftovers() []string {
 			left = append(left, "loop device /dev/"+l.Name+" of "+l.File+" in a container")
 		}
 	}
-	own := WorkPrefix + strconv.Itoa(os.Getpid()) + "-"
 	if b, err := os.ReadFile("/proc/self/mounts"); err == nil {
 		for line := range strings.Lines(string(b)) {
-			if strings.Contains(line, own) {
+			if strings.Contains(line, ownPrefix) {
 				left = append(left, "mount "+strings.TrimSpace(line))
 			}
 		}
 	}
-	spaces, _ := filepath.Glob("/run/netns/me2e" + strconv.Itoa(os.Getpid()) + "-*")
+	spaces, _ := filepath.Glob("/run/netns/" + ownPrefix + "*")
 	return append(left, spaces...)
 }
 
-// WorkPrefix starts the name of every working directory; the pid follows. It is short because the paths of unix sockets
-// are limited.
+// WorkPrefix starts the name of every working directory and network namespace. It is short because the paths of unix
+// sockets are limited.
 const WorkPrefix = "me2e-"
+
+// ownPrefix starts the names of this process. It is random, because a killed run leaves its names behind, and a later run
+// can get the same pid.
+var ownPrefix = WorkPrefix + strings.ToLower(rand.Text()[:5]) + "-"
 
 // WorkDir creates a directory that is removed with the test.
 func WorkDir(t testing.TB) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", WorkPrefix+strconv.Itoa(os.Getpid())+"-")
+	dir, err := os.MkdirTemp("/tmp", ownPrefix)
 	if err != nil {
 		t.Fatal(err)
 	}

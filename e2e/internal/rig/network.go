@@ -39,7 +39,7 @@ func NewNetwork(t testing.TB, n int) *Network {
 		testutil.Skip(t, "network namespaces need root")
 	}
 	testutil.Program(t, "ip")
-	id := fmt.Sprintf("me2e%d-%d", os.Getpid(), networks.Add(1))
+	id := fmt.Sprint(ownPrefix, networks.Add(1))
 	w := &Network{t: t, Hub: id + "-hub"}
 	t.Cleanup(w.remove) // also if creating it fails half-way
 	w.IP("netns", "add", w.Hub)
