@@ -50,6 +50,7 @@ type follower struct {
 
 	// These belong to the goroutine.
 	*writer
+	started   time.Time
 	listed    bool      // list has succeeded, and nothing was deleted since
 	collected time.Time // when the retained log was last read to its end
 	complete  time.Time // the archive has each write up to then
@@ -111,6 +112,7 @@ func (a *Archiver) unfollow() {
 const maxRetry = 30 * time.Second
 
 func (f *follower) run(ctx context.Context) {
+	f.started = time.Now()
 	defer close(f.done)
 	defer f.releaseFirstImage()
 	retry := wait.Backoff{Min: f.cfg.Poll}
@@ -359,15 +361,25 @@ func (f *follower) bridge(ctx context.Context, gap string) error {
 		return err
 	}
 	if !line.Growing() {
-		why := cmp.Or(line.Loss.Detail, gap)
-		if why == windowHoleFirst {
-			return fmt.Errorf("%s has no recovery window yet", f.r.Node)
-		}
-		return fmt.Errorf("the recovery window on %s is interrupted: %s", f.r.Node, why)
+		return f.awaitWindow(ctx, cmp.Or(line.Loss.Detail, gap))
 	}
 	err = f.cfg.PITR.TakePoint(ctx)
 	sleepErr := wait.Sleep(ctx, f.cfg.Poll/10)
 	return cmp.Or(err, sleepErr)
+}
+
+// firstWindowTimeout is how long a new archive waits for the recovery window that begins with it, before that is a problem.
+const firstWindowTimeout = time.Minute
+
+// awaitWindow pauses while the first recovery window is about to begin. Otherwise it returns why the window does not grow.
+func (f *follower) awaitWindow(ctx context.Context, why string) error {
+	switch {
+	case why != windowHoleFirst:
+		return fmt.Errorf("the recovery window on %s is interrupted: %s", f.r.Node, why)
+	case time.Since(f.started) > firstWindowTimeout:
+		return fmt.Errorf("%s has no recovery window yet", f.r.Node)
+	}
+	return wait.Sleep(ctx, f.cfg.Poll)
 }
 
 // timeOf returns a time up to taken at which the device had the content of a position.
