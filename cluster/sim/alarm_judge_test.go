@@ -9,8 +9,10 @@ import (
 // This file has the oracle for alarms. It knows what has happened in each second, and nothing of what the nodes think.
 
 const (
-	// shortestOutage is the number of seconds of an outage that one node has to be running for, so that it counts.
-	shortestOutage = 12
+	// shortestPart is the number of seconds for which a node has to see an outage of which it misses the begin or the end.
+	shortestPart = 12
+	// contactSeconds is how long a node has to run before and after a shorter outage, to see all of it.
+	contactSeconds = 4
 	// unsavedSeconds is how much of what a node has seen can be lost with it.
 	unsavedSeconds = 2
 	// missedHeartbeats is the number of intervals after which the monitor raises its alarm.
@@ -64,7 +66,8 @@ func (j *alarmJudge) witnessed() []bool {
 			if s.isDown {
 				end -= unsavedSeconds
 			}
-			if first.isDown && first.lives[node] != 0 && end-begin > shortestOutage {
+			seesAll := !s.isDown && j.runs(node, begin-contactSeconds, now+contactSeconds)
+			if first.isDown && first.lives[node] != 0 && (seesAll || end-begin > shortestPart) {
 				for i := begin + 1; i < end; i++ { // the first sample stands for a part of a second
 					seen[i] = true
 				}
@@ -73,6 +76,15 @@ func (j *alarmJudge) witnessed() []bool {
 		}
 	}
 	return seen
+}
+
+// runs reports whether one marsd of a node runs in all seconds of a period.
+func (j *alarmJudge) runs(node, from, to int) bool {
+	if from < 0 || to >= len(j.seconds) {
+		return false
+	}
+	life := j.seconds[from].lives[node]
+	return life != 0 && j.seconds[to].lives[node] == life
 }
 
 // alarmed returns the seconds in which the administrator knows of the outage: from a critical message to the one about its
@@ -131,23 +143,19 @@ func (j *alarmJudge) deadline(due int) int {
 		last = min(last, due+secondOf((missedHeartbeats+2)*j.plan.delay))
 	}
 	for begin := due; begin+limit < last; begin++ {
-		if j.canDeliver(j.seconds[begin : begin+limit]) {
+		if j.canDeliver(begin, begin+limit) {
 			return begin + limit
 		}
 	}
 	return last
 }
 
-func (j *alarmJudge) canDeliver(period []clusterSecond) bool {
-	if slices.ContainsFunc(period, func(s clusterSecond) bool { return s.refuses }) {
+// canDeliver reports whether the webhook works and one marsd runs from a second up to another.
+func (j *alarmJudge) canDeliver(from, to int) bool {
+	if slices.ContainsFunc(j.seconds[from:to], func(s clusterSecond) bool { return s.refuses }) {
 		return false
 	}
-	for node, life := range period[0].lives {
-		if life != 0 && period[len(period)-1].lives[node] == life {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(j.w.nodes, func(n *node) bool { return j.runs(n.i, from, to-1) })
 }
 
 // checkAlarms demands an alarm whenever the outages since the last one exceed the delay within ten times the delay.

@@ -167,6 +167,10 @@ func TestAlarms(t *testing.T) {
 var alarmStories = map[string]alarmPlan{
 	"flapping": {nodes: 2, delay: alarmDelay, webhook: true,
 		steps: alarmStep{at: 20, lasts: 20, how: kill}.repeat(2, 40)},
+	"crash loop": {nodes: 2, delay: alarmDelay, webhook: true,
+		steps: alarmStep{at: 20, lasts: 5, how: kill}.repeat(12, 9)},
+	"crash loop with only a heartbeat": {nodes: 2, delay: alarmDelay, heartbeat: true,
+		steps: alarmStep{at: 50, lasts: 8, how: kill}.repeat(6, 45)},
 	"flapping with only a heartbeat": {nodes: 2, delay: alarmDelay, heartbeat: true,
 		steps: alarmStep{at: 50, lasts: 20, how: kill}.repeat(2, 80)},
 	"each node sees one outage": {nodes: 3, delay: alarmDelay, webhook: true, steps: []alarmStep{
@@ -198,6 +202,7 @@ func TestAlarmStories(t *testing.T) {
 // alarmMutants has the story and the rule that notice each mutant of the notifier.
 var alarmMutants = map[string]struct{ story, rule string }{
 	"alarm-needs-one-outage":   {"flapping", "alarm"},
+	"alarm-misses-restarts":    {"crash loop", "alarm"},
 	"alarm-keeps-heartbeat":    {"flapping with only a heartbeat", "alarm"},
 	"alarm-of-one-witness":     {"each node sees one outage", "alarm"},
 	"alarm-forgotten":          {"the only witness restarts", "alarm"},

@@ -67,14 +67,16 @@ type Notifier struct {
 	results     chan result
 	electedAt   time.Time
 	observer    *observer // nil while this node only listens
-	testToken   string    // of the last notify-test
+	restarts    restartWatch
+	testToken   string // of the last notify-test
 	testedAt    time.Time
 	cannotWrite bool
 }
 
 // New returns a Notifier with its first settings.
 func New(s Settings) *Notifier {
-	n := &Notifier{changed: make(chan struct{}, 1), outboxes: make(map[string]*outbox), results: make(chan result)}
+	n := &Notifier{changed: make(chan struct{}, 1), outboxes: make(map[string]*outbox), results: make(chan result),
+		restarts: make(restartWatch)}
 	n.Configure(s)
 	return n
 }
@@ -111,6 +113,7 @@ func (n *Notifier) Run(ctx context.Context, cfg Config) {
 func (n *Notifier) step(ctx context.Context) {
 	n.expireAnswers()
 	n.answerTest(ctx)
+	n.recordRestarts()
 	if time.Since(n.started) >= n.startGrace() {
 		n.decide()
 		n.store() // before the first attempt

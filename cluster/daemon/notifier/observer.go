@@ -38,7 +38,7 @@ type observer struct {
 
 	seq      uint64 // of the tree
 	changed  bool   // since the last summary, by more than heartbeats
-	urgent   bool   // a failover, or a node that has become unreachable or has returned
+	urgent   bool   // a failover, or a node that has become unreachable, has returned or has restarted
 	silent   []string
 	lookedAt time.Time
 	cost     time.Duration // of the last summary

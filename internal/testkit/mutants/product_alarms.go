@@ -4,6 +4,8 @@ package mutants
 var alarmMutants = []Mutant{
 	// Outages do not add up.
 	{Name: "alarm-needs-one-outage", In: "notifier.watch.lastExcess", Old: "range periods[:i+1]", New: "range periods[i:i+1]"},
+	// A restart that ends before status reports it does not count.
+	{Name: "alarm-misses-restarts", In: "notifier.restartWatch.look", New: "return nil"},
 	// A node ignores the outages that the others have seen.
 	{Name: "alarm-of-one-witness", In: "notifier.outbox.knownOutages", Old: "o.shared", New: "nil"},
 	// A restart forgets the outages.
