@@ -18,18 +18,19 @@ import (
 
 // lossMutants has the scenario and the rule that notice each mistake of mutants.Product about these statements.
 var lossMutants = map[string]struct{ scenario, rule string }{
-	"stored-heartbeat-is-contact": {"loss-stored-heartbeat", "loss"},
-	"late-heartbeat-is-witnessed": {"loss-cut-off-successor", "must"},
-	"isolation-is-no-doubt":       {"loss-isolated-successor", "loss"},
-	"old-mode-is-trusted":         {"loss-changed-mode", "loss"},
-	"page-cache-is-trusted":       {"loss-blackout", "must"},
-	"old-stop-is-final":           {"loss-old-stop", "loss"},
-	"all-silence-is-doubt":        {"loss-ordinary", "must"},
-	"ordinary-loss-is-unknown":    {"loss-ordinary", "vague"},
-	"measurement-is-ignored":      {"loss-ordinary", "measured"},
-	"kill-forgets-failover":       {"loss-killed-successor", "record"},
-	"last-writer-is-old-primary":  {"loss-behind-handover", "record"},
-	"detection-is-no-outage":      {"loss-failed-log", "outage"},
+	"stored-heartbeat-is-contact":   {"loss-stored-heartbeat", "loss"},
+	"late-heartbeat-is-witnessed":   {"loss-cut-off-successor", "must"},
+	"isolation-is-no-doubt":         {"loss-isolated-successor", "loss"},
+	"old-mode-is-trusted":           {"loss-changed-mode", "loss"},
+	"page-cache-is-trusted":         {"loss-blackout", "must"},
+	"old-stop-is-final":             {"loss-old-stop", "loss"},
+	"all-silence-is-doubt":          {"loss-ordinary", "must"},
+	"ordinary-loss-is-unknown":      {"loss-ordinary", "vague"},
+	"measurement-is-ignored":        {"loss-ordinary", "measured"},
+	"measurement-skips-split-brain": {"loss-other-branch", "loss"},
+	"kill-forgets-failover":         {"loss-killed-successor", "record"},
+	"last-writer-is-old-primary":    {"loss-behind-handover", "record"},
+	"detection-is-no-outage":        {"loss-failed-log", "outage"},
 }
 
 const (

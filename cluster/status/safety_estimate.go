@@ -44,7 +44,8 @@ func (c *Context) MeasureLostWrites(successor string, fork logfile.Position) (by
 	if stillWrites || !isIntact || !isComplete {
 		return 0, 0, false
 	}
-	switch h.Relate(c.Node, successor).Kind {
+	relation := h.Relate(c.Node, successor)
+	switch relation.Kind {
 	case history.Equal, history.Behind:
 		end, _ := h.Stands(c.Node)
 		return 0, 0, end.Reached(fork) && h.Length(fork.Log) <= fork.Offset
@@ -56,8 +57,12 @@ func (c *Context) MeasureLostWrites(successor string, fork logfile.Position) (by
 	if bytes == 0 {
 		return 0, 0, true
 	}
-	first, isExact, hasFirst := c.writtenAt(fork)
-	last, hasLast := c.lastWritten(fork, bytes)
+	common := relation.Common // before fork, if the successor was on another branch of a split brain
+	if common.Log.IsZero() {
+		return 0, 0, false
+	}
+	first, isExact, hasFirst := c.writtenAt(common)
+	last, hasLast := c.lastWritten(common, bytes)
 	if !isExact || !hasFirst || !hasLast || last.Before(first) {
 		return 0, 0, false
 	}

@@ -161,8 +161,12 @@ func LostTime(c *status.Context, x Reach) time.Duration {
 	if x.Lost == 0 && !x.Unlogged {
 		return 0
 	}
+	h := history.Read(c.Tree, c.Resource())
+	if relation := h.Relate(x.Writer, c.Host); relation.Kind == history.Diverged && relation.Common != x.Has {
+		return -1 // in a split brain, the lost writes can be older than the last record here
+	}
 	since, known := c.Written(c.Res, x.Has)
-	if first, ok := history.Read(c.Tree, c.Resource()).Lineage(x.Has.Log); !known && ok {
+	if first, ok := h.Lineage(x.Has.Log); !known && ok {
 		since, known = first.Stamp, true
 	}
 	until := c.StampOf(x.Writer, "fetch")

@@ -45,3 +45,31 @@ func TestLostTime(t *testing.T) {
 		}
 	}
 }
+
+// The last record of a member bounds the age of the lost writes only if their writer has continued that record.
+func TestLostTimeInSplitBrain(t *testing.T) {
+	common := symlinktree.NewVersion(1, "a", 100, "").String()
+	tree := memtree.Tree{
+		"resource-r/version-000000001-a": common,
+		"resource-r/version-000000002-a": symlinktree.NewVersion(2, "a", 70, common).String(),
+		"resource-r/replay-a":            "log-000000002-a,70,0",
+		"resource-r/version-000000001-b": common,
+		"resource-r/version-000000002-b": symlinktree.NewVersion(2, "b", 30, common).String(),
+		"resource-r/replay-b":            "log-000000002-b,30,0",
+	}
+	now := time.Unix(1000, 0)
+	c := &status.Context{
+		Tree: tree, Res: "r", Node: "b", Host: "b", Now: symlinktree.Stamp(now.UnixNano()), Real: now,
+		Written: func(string, logfile.Position) (time.Time, bool) { return now.Add(-time.Second), true },
+	}
+	lostAfter := func(seq int, host string, offset int64) time.Duration {
+		has := logfile.Position{Log: logfile.Name{Seq: seq, Host: host}, Offset: offset}
+		return LostTime(c, Reach{Has: has, Lost: 70, Writer: "a"})
+	}
+	if got := lostAfter(1, "a", 100); got != time.Second {
+		t.Errorf("after the common log: %v, want 1s", got)
+	}
+	if got := lostAfter(2, "b", 30); got >= 0 {
+		t.Errorf("after a log of its own: %v, want unknown", got)
+	}
+}

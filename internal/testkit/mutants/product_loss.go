@@ -20,6 +20,8 @@ var lossMutants = []Mutant{
 	{Name: "ordinary-loss-is-unknown", In: "events.describePromotion", Old: "record.Unseen = estimate.Unseen", New: "record.Unseen = -1"},
 	// The old primary does not measure the loss.
 	{Name: "measurement-is-ignored", In: "events.returns.settle", New: "return true"},
+	// The measurement begins at the end of the branch that the successor has continued.
+	{Name: "measurement-skips-split-brain", In: "status.Context.MeasureLostWrites", Old: "relation.Common", New: "fork"},
 	// A marsd does not make the events that its killed predecessor had in memory.
 	{Name: "kill-forgets-failover", In: "events.promotions.resume", New: "return"},
 	// The writer of the log that the successor continues counts as the old primary.
