@@ -58,7 +58,7 @@ func (w *world) changeDisk(n *node, e event) {
 		n.halfDone(false)
 		n.unseen.Store(true)
 		n.foreign.Store(true)
-		n.touched.Store(true)
+		n.exchanged.Store(true)
 		w.writeDisks(n.files(), disk)
 		w.note("%s has %s", n.name, what)
 	})
@@ -165,7 +165,7 @@ func (w *world) returnOldTree(n, away *node, e event) {
 
 // checkFalseClosing: no crash, power cut, restart or command closes a disk that only marsd has written.
 func (w *world) checkFalseClosing(n *node, s *symlinktree.Snapshot, when string) {
-	if d := schema.DiskDiffers.Of(res, n.name).Get(s); d.Differ > 0 && !n.touched.Load() {
+	if d := schema.DiskDiffers.Of(res, n.name).Get(s); d.Differ > 0 && !n.touched.Load() && !n.exchanged.Load() {
 		w.violation("P15-closed", "%s, %s: its disk stays closed, although no other program has written it: %v", n.name, when, d)
 	}
 }

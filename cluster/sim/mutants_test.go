@@ -199,10 +199,11 @@ func wrapperMutants() []*mutant {
 			f.frozen = f.name == diskPath && f.n.i > 0
 			return f
 		}},
-		{name: "a replica keeps a discarded branch", first: storySeed(discardedLog, 0), rules: []string{"green"}, file: func(f *mutantFile) *mutantFile {
-			f.keeps = f.name == diskPath
-			return f
-		}},
+		{name: "a replica keeps a discarded branch", first: storySeed(discardedLog, 0), rules: []string{"green", "false-healing"},
+			file: func(f *mutantFile) *mutantFile {
+				f.keeps = f.name == diskPath
+				return f
+			}},
 		{name: "advice discards the only side that has written", first: storySeed(idlePair, 0), rules: []string{"outcome"}, misadvise: func(s step) step {
 			if s.verb() == "primary" {
 				s.args = []string{"invalidate"}
@@ -380,5 +381,6 @@ func TestProductMutant(t *testing.T) {
 		"old-membership-counts":  storySeed(returnedTree, 0),
 		"wall-clock-stamps":      storySeed(slowClock, 0),
 	}
-	notice(t, &mutant{name: *productMutant, first: first[*productMutant], rules: []string{"liveness", "link-lost", "one-primary", "P3", "P4", "P15", "advice"}})
+	rules := []string{"liveness", "link-lost", "one-primary", "P3", "P4", "P15", "advice", "false-healing"}
+	notice(t, &mutant{name: *productMutant, first: first[*productMutant], rules: rules})
 }

@@ -269,7 +269,8 @@ type node struct {
 	twinOf    *node        // this node is a clone of that one
 	unseen    atomic.Bool  // it has another disk, which marsd has not opened yet
 	foreign   atomic.Bool  // it has another disk, which was not synced yet
-	touched   atomic.Bool  // something other than marsd has written its disk, at any time
+	exchanged atomic.Bool  // it has had another disk at any time, which marsd has to refuse instead of healing it
+	touched   atomic.Bool  // something other than marsd has written its disk in another way, at any time
 	rewound   atomic.Int64 // its logs up to this number are lost, or older than the copies of others
 	otherUse  []byte       // content of a disk that is in other use. Guarded by mu of the world.
 	joining   atomic.Int64 // number of running commands join-resource
