@@ -146,6 +146,7 @@ func TestUndoKeepsWrongContentBack(t *testing.T) {
 	fakeTime(t, func(t *testing.T) {
 		r := newRewound(t)
 		r.allHave(r.sum, r.nodes...)
+		turnChecksumsOff(r.nodes...)
 		r.a.verify(schema.VerifyCompare, "a equal, b equal, c equal") // so each copy has a vote
 		r.b.flip(0)
 		r.b.flip(1)

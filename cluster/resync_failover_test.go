@@ -190,6 +190,7 @@ func TestResyncDropsBitmapWithFakedPrimary(t *testing.T) {
 	testutil.Long(t)
 	fakeTime(t, func(t *testing.T) {
 		s := newInterruptedResync(t)
+		turnChecksumsOff(s.b) // a disk that fake-sync has accepted has none
 		s.b.put(d0+"faked-b", "1")
 		flip(t, s.b.disk, stripe/2)
 		s.failOver()

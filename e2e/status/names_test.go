@@ -77,6 +77,7 @@ func TestPageWithLongNames(t *testing.T) {
 	browser.Open(page + "?resource=" + longName(0))
 	browser.Shows("Is the data safe?")
 	browser.WantAllVisible(phoneWidth)
+	primary.Adm("secondary", longName(0))
 	primary.Adm("down", longName(0))
 	primary.Adm("leave-resource", longName(0), "--yes")
 	primary.Adm("delete-resource", longName(0), "--yes")

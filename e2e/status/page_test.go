@@ -173,7 +173,7 @@ func TestPageOfTwoSites(t *testing.T) {
 
 	a.Failover("", "r1", "--force")
 	b.Open("http://" + c.Addr + rig.WebPort + "/")
-	b.Shows("2 degraded", "forced failover from hostb to hosta", "Data at risk, last hour r0: up to")
+	b.Shows("2 degraded", "forced failover from hostb to hosta", "Data at risk, last day r0: up to")
 	for name, width := range map[string]int{"sites-failover": 1280, "sites-failover-phone": 360} {
 		b.Size(width, 2400, "dark")
 		b.WantAllVisible(width)
