@@ -28,6 +28,7 @@ var elsewhere = map[string]string{
 	"notify-failing":      "e2e TestAdviceNotifyFailing",
 	"target-differs":      "e2e TestAdviceTargetDiffers",
 	"target-unshared":     "status/target-directories.txt", // only status shows it
+	"checksums-missing":   "e2e TestAdviceChecksumsMissing",
 	"copy-changed":        "e2e TestAdviceScrubChecksums",
 	"content-changed":     "e2e TestAdviceScrubChecksums",
 	"mark-not-kept":       "e2e TestAdvicePITR",
