@@ -174,8 +174,8 @@ var alarmStories = map[string]alarmPlan{
 	"flapping with only a heartbeat": {nodes: 2, delay: alarmDelay, heartbeat: true,
 		steps: alarmStep{at: 50, lasts: 20, how: kill}.repeat(2, 80)},
 	"each node sees one outage": {nodes: 3, delay: alarmDelay, webhook: true, steps: []alarmStep{
-		{at: 18, lasts: 30, node: 2, how: kill}, {at: 20, lasts: 20, how: kill},
-		{at: 68, lasts: 30, node: 1, how: kill}, {at: 70, lasts: 20, how: kill}}},
+		{at: 18, lasts: 24, node: 2, how: kill}, {at: 20, lasts: 20, how: kill},
+		{at: 68, lasts: 24, node: 1, how: kill}, {at: 70, lasts: 20, how: kill}}},
 	"the only witness restarts": {nodes: 2, delay: alarmDelay, webhook: true,
 		steps: append(alarmStep{at: 20, lasts: 20, how: kill}.repeat(2, 50), alarmStep{at: 55, lasts: 1, node: 1, how: powerCut})},
 	"the sender never gets past its start": {nodes: 3, delay: alarmDelay, webhook: true,

@@ -29,7 +29,7 @@ var sectorMutants = map[string]struct{ scenario, rule string }{
 	"copy-stays-in-its-log":   {"sector-lost-in-moment", "P31-silent"},
 	"return-heals-nothing":    {"sector-of-absent-member", "P31-heals"},
 	"return-drops-last-copy":  {"sector-returns-by-sync", "P31-heals"},
-	"return-keeps-old-sector": {"sector-returns-by-sync", "P31-silent"},
+	"return-keeps-old-sector": {"sector-returns-by-sync", "P31-heals"}, // the checksum refuses the old sector
 	"record-not-checked":      {"sector-beside-write-and-flipped-log", "P31-silent"},
 	"cut-before-hearing":      {"restart-loses-unpublished-end", "P31-blocks"},
 	"short-scan-counts":       {"restart-loses-unpublished-end", "P23"},

@@ -16,7 +16,10 @@ import (
 var longestRestart = time.Duration(status.DefaultLimits().Silent.Warn)*time.Second + status.FreshAge
 
 // life has the stamps of the start and of the last known heartbeat of a marsd.
-type life struct{ start, heartbeat symlinktree.Stamp }
+type life struct {
+	start, heartbeat symlinktree.Stamp
+	isHeard          bool // the heartbeat has arrived while this node was running, and is no stored one
+}
 
 // restartWatch has the life of each other node, as of the previous look.
 type restartWatch map[string]life
@@ -30,9 +33,11 @@ func (w restartWatch) look(t symlinktree.Reader, self string) (outages []schema.
 			continue
 		}
 		before, isKnown := w[host]
-		w[host] = life{start: alive.Stamp, heartbeat: schema.Time.Of(host).Get(t)}
+		now := life{start: alive.Stamp, heartbeat: schema.Time.Of(host).Get(t)}
+		now.isHeard = before.isHeard || (isKnown && now.heartbeat != before.heartbeat)
+		w[host] = now
 		downtime := time.Duration(alive.Stamp - before.heartbeat)
-		if !isKnown || alive.Stamp == before.start || downtime <= 0 || downtime > longestRestart {
+		if !before.isHeard || alive.Stamp == before.start || downtime <= 0 || downtime > longestRestart {
 			continue
 		}
 		if resources := servedBy(t, host); len(resources) > 0 {
