@@ -12,7 +12,6 @@ import (
 
 	"mars/e2e/internal/operator"
 	"mars/e2e/internal/rig"
-	"mars/e2e/internal/scenario"
 )
 
 // writeRandom writes incompressible data to the start of the device.
@@ -58,8 +57,7 @@ func TestAdviceReplicas(t *testing.T) {
 		{"synced, but the log is not here yet", func() { invalidatePaused(b); slow(); b.Adm("resume-sync", "r0") }, b, []string{"not-consistent"}},
 		{"sync after another one", func() {
 			a.Adm("set-check-limits", "r0", "default")
-			a.Adm("create-resource", "r1", a.Disk("r1", size))
-			scenario.Scramble(t, a.Path("r1"), size)
+			a.Adm("create-resource", "r1", a.RandomDisk("r1", size))
 			a.Adm("set-traffic-limit", "sync", "16")
 			c.Cure = func() { a.Adm("set-traffic-limit", "sync", "0") }
 			b.Adm("set-global-sync-limit-value", "1")
