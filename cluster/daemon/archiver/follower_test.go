@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// A drain begins the retention and the archive of a member together, and gives up if that archive has a problem.
+// The archiver waits for the first recovery window for a minute before it reports an error. marsadm drain enables the
+// retention and the archive on a member at the same time, and would fail on an earlier error.
 func TestFirstWindowMayBeLate(t *testing.T) {
 	withSmallParts(t, 1, false, func(x *smallParts) {
 		f := &follower{writer: x.writer, started: time.Now()}

@@ -15,6 +15,9 @@ import (
 // reminderInterval is how often a critical problem is repeated.
 const reminderInterval = 24 * time.Hour
 
+// reportedSilence is the time after which status reports an unreachable node by default.
+var reportedSilence = time.Duration(status.DefaultLimits().Silent.Warn) * time.Second
+
 // decision is what a destination gets now.
 type decision struct {
 	Message *message.Notice // nil: nothing
@@ -53,7 +56,7 @@ func (w *watch) decide(to conf.Destination, ledger schema.Ledger) decision {
 
 // outageIsNear reports whether a node has been unreachable so briefly that status may not call it a problem yet.
 func (w *watch) outageIsNear() bool {
-	limit := time.Duration(status.DefaultLimits().Silent.Warn)*time.Second + w.gatherTime()
+	limit := reportedSilence + w.gatherTime()
 	for _, silence := range w.silence {
 		if 0 < silence && silence < limit {
 			return true

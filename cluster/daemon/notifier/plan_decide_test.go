@@ -263,7 +263,7 @@ func TestStories(t *testing.T) {
 		{name: "it reboots each quarter of an hour", facts: []fact{repeated(4, 15*minute, down(0, 50*second, "b"))}},
 		{name: "it is in a loop of reboots", facts: []fact{repeated(20, minute, down(0, 40*second, "b"))},
 			want: "1m20s problem 1/0/0, 30m15s resolved 0/0/1"},
-		{name: "the next sender adds its outage to the earlier one", takeover: 50 * second,
+		{name: "a new sender adds the second outage of the primary to the first", takeover: 50 * second,
 			facts: []fact{repeated(2, minute, down(0, 40*second, "b"))},
 			want:  "1m20s problem 1/0/0, 12m15s resolved 0/0/1"},
 		{name: "the outages of two primaries add up", facts: []fact{down(0, 40*second, "b"), down(5*minute, 340*second, "c")},

@@ -13,7 +13,7 @@ import (
 // outages in the links of the other nodes, so that a loop of crashes adds up, too.
 
 // longestRestart bounds those outages. Summaries show the longer ones, and also tell whether this node was cut off.
-var longestRestart = time.Duration(status.DefaultLimits().Silent.Warn)*time.Second + status.FreshAge
+var longestRestart = reportedSilence + status.FreshAge
 
 // life has the stamps of the start and of the last known heartbeat of a marsd.
 type life struct {
@@ -36,13 +36,15 @@ func (w restartWatch) look(t symlinktree.Reader, self string) (outages []schema.
 		now := life{start: alive.Stamp, heartbeat: schema.Time.Of(host).Get(t)}
 		now.isHeard = before.isHeard || (isKnown && now.heartbeat != before.heartbeat)
 		w[host] = now
-		downtime := time.Duration(alive.Stamp - before.heartbeat)
-		if !before.isHeard || alive.Stamp == before.start || downtime <= 0 || downtime > longestRestart {
+		hasRestarted := before.isHeard && now.start != before.start
+		downtime := time.Duration(now.start - before.heartbeat)
+		isShort := 0 < downtime && downtime <= longestRestart
+		if !hasRestarted || !isShort {
 			continue
 		}
 		if resources := servedBy(t, host); len(resources) > 0 {
 			outages = append(outages, schema.Outage{Condition: outageKind, Resources: resources,
-				From: before.heartbeat.Time().UnixMilli(), To: alive.Stamp.Time().UnixMilli()})
+				From: before.heartbeat.Time().UnixMilli(), To: now.start.Time().UnixMilli()})
 		}
 	}
 	return outages
